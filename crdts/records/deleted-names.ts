@@ -1,6 +1,6 @@
 /**
  * How a leaf's delete names the values that it has seen. Each name is the `expires` of one tombstone. It tells a member
- * whether the delete applies to a copy of a value (src/core/replica/rules/correcting/values.ts).
+ * whether the delete applies to a copy of a value (src/core/replica/rules/compensation/values.ts).
  *
  * A value's name is its timestamp. All restores of one value share theirs, so a restored value also gets a *dot name*:
  * 2^52 plus the CRC-32 of its actor and its decimal event number. That is no timestamp, so earlier releases ignore it.

@@ -47,7 +47,7 @@ export function eventsOf(edit: Edit, time: Timestamp, read: () => readonly Entry
   ];
 }
 
-/** Cancelling has no effect if the addition now counts under another name, as in a member's correction. */
+/** Cancelling has no effect if the addition now counts under another name, as in a member's compensating write. */
 function mayNameSpans(undo: Spans, entries: readonly Entry[]): boolean {
   if (undo.counted.length > 0) return true;
   if (undo.cancelled.length === 0 || entries.filter(isUndoTombstone).length >= UNDO_TOMBSTONES_MAX) return false;

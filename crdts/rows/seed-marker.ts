@@ -9,7 +9,7 @@
  *     Ann deletes the row          markers: A      ids: none
  *     Bob seeds before he syncs    markers: A, B   ids: B        B has outlived a delete
  *
- * A seed's marker holds random text, so that a member's reissue of it is recognised as a copy. The marker of a row that existed
+ * A seed's marker holds random text, so that a member's compensating value of it is recognised as a copy. The marker of a row that existed
  * before its first seed holds the timestamp of that row's id.
  *
  * Invariant: an id that `insert`, an undo, an import or a move has written is no seed's, so it always keeps its row.

@@ -9,7 +9,7 @@
  *     A: +3     B resets, while A cancels A's 0–3           value: 0
  *
  * Read counter.ts first, for chains and reset tombstones. In identifiers, a *mark* is a
- * reset tombstone's list of chains. A *correction* is what a member writes to revert a write that its rules have
+ * reset tombstone's list of chains. A *compensating write* is what a member writes to revert a write that its rules have
  * refused (docs/internals/WRITE-RULES-PROTOCOL.md).
  *
  * An undo tombstone has the format of a reset tombstone. It names the undo's own chain with totals of 0, so it is kept as
@@ -108,7 +108,7 @@ export const sumOf = ({ counted, cancelled }: Spans): bigint =>
 export function spansOf(entries: readonly Entry[]): Spans {
   const chains = greatest(ofKind(entries, 'live').map(chainOf));
   const tombstones = ofKind(entries, TOMBSTONE);
-  // For each chain, the greatest totals that any tombstone lists, whether it is a reset, a correction or an undo.
+  // For each chain, the greatest totals that any tombstone lists, whether it is a reset, a compensating write or an undo.
   const marks = greatest(tombstones.flatMap(({ body }) => readMark(body)));
   // First, replace the chain of each undo with the spans of its tombstone.
   const undos: Spans[] = [];
@@ -126,8 +126,8 @@ export function spansOf(entries: readonly Entry[]): Spans {
   }
   const counted = undos.flatMap((undo) => undo.counted);
   // Then add the remaining chains, each from its last reset. Suppose that a chain has added 9, a reset saw 2, and a
-  // correction lists 6. The additions are 2–9 and the refused additions are 2–6, so the chain is worth 7 - 4 = 3.
-  // Without a correction, the refused span is empty.
+  // compensating write lists 6. The additions are 2–9 and the refused additions are 2–6, so the chain is worth 7 - 4 = 3.
+  // Without a compensating write, the refused span is empty.
   const resets = resetsIn(tombstones);
   for (const [key, chain] of chains)
     for (const [total, side] of (['plus', 'minus'] as const).entries()) {
@@ -140,16 +140,16 @@ export function spansOf(entries: readonly Entry[]): Spans {
 }
 
 /**
- * Returns how far each chain was reset. A member's correction, whose timestamp is 0, subtracts an amount and names no
- * span. If a correction lists a chain with the same totals as a reset, that reset was refused. Only the reset's writer
+ * Returns how far each chain was reset. A member's compensating write, whose timestamp is 0, subtracts an amount and names no
+ * span. If a compensating write lists a chain with the same totals as a reset, that reset was refused. Only the reset's writer
  * has the refused reset, so it is ignored here.
  */
 function resetsIn(tombstones: readonly Entry[]): Map<string, Chain> {
   const corrected = tombstones.filter(({ time }) => time === 0).flatMap(({ body }) => readMark(body));
   const reset = tombstones.filter(({ time }) => time !== 0).flatMap(({ body }) => readMark(body));
   const nameOf = (chain: Chain): string => `${chainKey(chain)} ${chain.plus} ${chain.minus}`;
-  const corrections = new Set(corrected.map(nameOf));
-  return greatest(reset.filter((chain) => !corrections.has(nameOf(chain))));
+  const compensations = new Set(corrected.map(nameOf));
+  return greatest(reset.filter((chain) => !compensations.has(nameOf(chain))));
 }
 
 /** Orders spans by chain and then by total. Returns 0 for spans of the same total, which alone can overlap. */

@@ -97,7 +97,7 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     seed: 1,
     replay: [31, 32, 33, 34, 35, 36, 37, 38, 39, 40],
     patches: [
-      ['core/replica/rules/correcting/corrections', 'this.#notices.add(leaf, changes, refusal, token)', 'null'],
+      ['core/replica/rules/compensation/compensations', 'this.#notices.add(leaf, changes, refusal, token)', 'null'],
     ],
   },
   {

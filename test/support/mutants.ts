@@ -1043,7 +1043,7 @@ export const MUTANTS: readonly Mutant[] = [
     ruled: 'a refused write reverts, and nobody else holds it',
     patches: [
       patch(
-        'src/core/replica/rules/correcting/corrections.ts',
+        'src/core/replica/rules/compensation/compensations.ts',
         'this.#values.revert(path, removed,',
         'this.#values.revert(path, [],',
       ),
@@ -1118,9 +1118,9 @@ export const MUTANTS: readonly Mutant[] = [
     ruled: 'two members refuse one addition',
     patches: [
       patch(
-        'src/core/replica/rules/correcting/counters.ts',
+        'src/core/replica/rules/compensation/counters.ts',
         'subtracted.raise(chain, sum(subtractedBefore.of(chain), excess(chain, from)));',
-        'this.#reissue(path, { original: { actor: this.#engine.actor ?? chain.actor, n: 1 }, generation: 1, stretch: { from: ZERO, to: { plus: 0, minus: chain.plus - from.plus } } }, null);',
+        'this.#compensatingValue(path, { original: { actor: this.#engine.actor ?? chain.actor, n: 1 }, generation: 1, stretch: { from: ZERO, to: { plus: 0, minus: chain.plus - from.plus } } }, null);',
       ),
     ],
   },
@@ -1131,8 +1131,8 @@ export const MUTANTS: readonly Mutant[] = [
     ruled: 'two members refuse one reset, twice',
     patches: [
       patch(
-        'src/core/replica/rules/correcting/counters.ts',
-        'some(([, other]) => overlaps(reissue, other))',
+        'src/core/replica/rules/compensation/counters.ts',
+        'some(([, other]) => overlaps(compensatingValue, other))',
         'some(() => false)',
       ),
     ],
@@ -1142,7 +1142,7 @@ export const MUTANTS: readonly Mutant[] = [
     without: 'one of two copies of a value is removed',
     failure: 'Diverged',
     ruled: 'two members refuse one write, and one copy remains',
-    patches: [patch('src/core/replica/rules/correcting/values.ts', 'if (spare.length > 0)', 'if (spare.length < 0)')],
+    patches: [patch('src/core/replica/rules/compensation/values.ts', 'if (spare.length > 0)', 'if (spare.length < 0)')],
   },
   {
     rule: 'refusal-follows',
@@ -1151,7 +1151,7 @@ export const MUTANTS: readonly Mutant[] = [
     ruled: 'an offline delete outlasts the refusals that it had not seen',
     patches: [
       patch(
-        'src/core/replica/rules/correcting/values.ts',
+        'src/core/replica/rules/compensation/values.ts',
         'return !isCauseUnclear || later.some((each) => hadSeen(each, original));',
         'return false;',
       ),
@@ -1164,9 +1164,9 @@ export const MUTANTS: readonly Mutant[] = [
     ruled: 'a member that has deleted a value never shows its copy',
     patches: [
       patch(
-        'src/core/replica/rules/correcting/values.ts',
-        'if (!wasCovered(reissue.original) ||',
-        'if (wasCovered(reissue.original) ||',
+        'src/core/replica/rules/compensation/values.ts',
+        'if (!wasCovered(compensatingValue.original) ||',
+        'if (wasCovered(compensatingValue.original) ||',
       ),
     ],
   },
@@ -1177,7 +1177,7 @@ export const MUTANTS: readonly Mutant[] = [
     ruled: 'a delete that had not seen a value does not remove its copy',
     patches: [
       patch(
-        'src/core/replica/rules/correcting/values.ts',
+        'src/core/replica/rules/compensation/values.ts',
         'later.length === 0 || !theirCoverage.has(original.actor, original.n)',
         'later.length === 0',
       ),
@@ -1190,7 +1190,11 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'OtherUndone',
     ruled: 'an offline reset outlasts a refused addition',
     patches: [
-      patch('src/core/replica/rules/correcting/counters.ts', 'if (reset.has(chain)) due', 'if (!reset.has(chain)) due'),
+      patch(
+        'src/core/replica/rules/compensation/counters.ts',
+        'if (reset.has(chain)) due',
+        'if (!reset.has(chain)) due',
+      ),
     ],
   },
   {
@@ -1206,7 +1210,7 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'OtherUndone',
     ruled: 'a delete that a copy has overtaken removes it only if it had seen the original',
     patches: [
-      patch('src/core/replica/rules/correcting/values.ts', 'event.expires === entry.time', 'mayHaveSeen(event, dot)'),
+      patch('src/core/replica/rules/compensation/values.ts', 'event.expires === entry.time', 'mayHaveSeen(event, dot)'),
     ],
   },
   {
@@ -1229,7 +1233,7 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'OtherUndone',
     ruled: 'a copy loses against a write that would have beaten the original',
     patches: [
-      patch('src/core/replica/rules/correcting/values.ts', 'body, expires }) }, time);', 'body, expires }) });'),
+      patch('src/core/replica/rules/compensation/values.ts', 'body, expires }) }, time);', 'body, expires }) });'),
     ],
   },
   {
@@ -1273,7 +1277,7 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'Diverged',
     ruled: 'megabytes of offline batches are each allowed or refused whole',
     patches: [
-      patch('src/core/replica/rules/correcting/values.ts', 'if (removed.length === 0) this.#remove(path, []);', ''),
+      patch('src/core/replica/rules/compensation/values.ts', 'if (removed.length === 0) this.#remove(path, []);', ''),
     ],
   },
   {
@@ -1365,7 +1369,7 @@ export const MUTANTS: readonly Mutant[] = [
     isUploading: true,
     patches: [
       patch(
-        'src/core/replica/rules/correcting/values.ts',
+        'src/core/replica/rules/compensation/values.ts',
         'return writer !== null && latest',
         'return writer === undefined && latest',
       ),

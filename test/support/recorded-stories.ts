@@ -51,7 +51,7 @@ export const RECORDED_STORIES: readonly RecordedStory[] = [
     seed: 7,
     replay: [14, 15, 33],
     law: 'Law1',
-    patches: [['browser/orders/shown', 'this.#isReissue(path, entry)', 'false']],
+    patches: [['browser/orders/shown', 'this.#isCompensatingValue(path, entry)', 'false']],
   },
   {
     name: 'the undo of a refused delete that another tab had made first restores nothing twice',
@@ -80,7 +80,7 @@ export const RECORDED_STORIES: readonly RecordedStory[] = [
     seed: 216,
     replay: [12, 16, 19, 22, 23, 31, 40],
     law: 'Law1',
-    patches: [['core/replica/rules/correcting/values', 'this.#deletesThatMiss(rowId).has(batchOf(event))', 'false']],
+    patches: [['core/replica/rules/compensation/values', 'this.#deletesThatMiss(rowId).has(batchOf(event))', 'false']],
   },
   {
     name: "a follower's reset covers a counter that a member has put back meanwhile",

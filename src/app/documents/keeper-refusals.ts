@@ -108,7 +108,7 @@ export class KeeperRefusals {
     return this.#refusals.subscribe(() => this.check());
   }
 
-  /** Returns `names` plus those of the refused chunks. A notice may arrive before the correction that removes the chunk. */
+  /** Returns `names` plus those of the refused chunks. A notice may arrive before the compensating write that removes the chunk. */
   withRefused(names: ReadonlySet<string>): Pick<ReadonlySet<string>, 'has'> {
     const refused = this.#refusals.dots;
     return refused.isEmpty ? names : { has: (name) => names.has(name) || refused.has(...dotOf(name)) };

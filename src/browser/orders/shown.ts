@@ -7,7 +7,7 @@
  * The tab had shown the dots that the order lists, and its own earlier orders (order-results.ts). If the dots of those
  * are unknown, the order replaces all that this device has written, because they are among that.
  *
- * A member that refuses somebody's write reissues the old value with a new dot (src/core/replica/rules/correcting/values.ts). That
+ * A member that refuses somebody's write writes the old value again, with a new dot (src/core/replica/rules/compensation/values.ts). That
  * is no newer value, so the order replaces it if the tab had shown the original.
  */
 import type { Clock } from '../../../crdts/causality/clock.ts';
@@ -112,14 +112,18 @@ export class ShownValues {
       const { plus, minus } = this.#totalsOf(path, entry);
       return plus >= chain.plus && minus >= chain.minus;
     }
-    return this.#results.dots.has(actor, n) || this.#made?.dots.has(actor, n) === true || this.#isReissue(path, entry);
+    return (
+      this.#results.dots.has(actor, n) ||
+      this.#made?.dots.has(actor, n) === true ||
+      this.#isCompensatingValue(path, entry)
+    );
   }
 
   /**
-   * A reissue has the timestamp of its original. So may a concurrent value, but then the record still has the original, or
+   * A compensating value has the timestamp of its original. So may a concurrent value, but then the record still has the original, or
    * the later write that has replaced it.
    */
-  #isReissue(path: Path, entry: Entry): boolean {
+  #isCompensatingValue(path: Path, entry: Entry): boolean {
     const hasShownTime = ({ kind, time, actor, n }: Entry): boolean =>
       kind === 'live' && this.#times.get(path)?.includes(time) === true && !this.#dots.has(actor, n);
     return (
@@ -218,7 +222,7 @@ export class ShownValues {
       if (plus === chain.plus && minus === chain.minus) keep.delete(entry);
       return plus + minus === 0 ? [] : { ...chain, plus, minus };
     });
-    // A member may have reissued a chain that the tab had shown. It cancels the reissue if a reset names the original.
+    // A member may have written a chain again that the tab had shown. It cancels the compensating value if a reset names the original.
     const held = new Set(ofKind(entries, 'live').map((entry) => entry.actor + chainOf(entry).begin));
     for (const chain of this.#chains.get(path) ?? []) if (!held.has(chain.actor + chain.begin)) chains.push(chain);
     return chains.length === 0 ? null : { keep: [...keep], kind: TOMBSTONE, body: markOf(chains), expires: 0 };

@@ -328,7 +328,7 @@ export interface Stable {
   readonly dots: Uint8Array;
 }
 
-/** From a member to a leaf: a write was refused. The leaf has the notice and the corrections once it has `dots`. */
+/** From a member to a leaf: a write was refused. The leaf has the notice and the compensating writes once it has `dots`. */
 export interface RefusalAhead {
   readonly type: 'refusal';
   readonly shard: number;

@@ -279,7 +279,7 @@ export class MemberRole implements RoleHooks {
   }
 
   joined(link: Link, records: readonly SentRecord[]): void {
-    this.rules.corrections.repeatRemovals(link, records);
+    this.rules.compensations.repeatRemovals(link, records);
     this.recovery.joined(records);
     this.trashNotes.clocks.joined(link);
     this.#naming.store(link);

@@ -12,7 +12,7 @@
  * The ledger does not know what a device has handed back to its app. work.ts tracks that for each device.
  *
  * The ledger is also the *reference*: `expected` computes what a record must read as if exactly some of the writes
- * count. It shares no code with the join or with corrections, so it does not share their faults. A write replaces the
+ * count. It shares no code with the join or with compensating writes, so it does not share their faults. A write replaces the
  * writes that its device had seen. A counter is the sum of the additions that no reset had seen. For example:
  *
  * 1. Ann sets a title to "a" and then, offline, to "b".
@@ -134,8 +134,8 @@ export class Batch {
   readonly moves: Move[] = [];
   /** For a delete: its device's last moves of the children that it erases. */
   readonly movesOfErased: Write[] = [];
-  /** The clock of the first member that refused it, including the corrections. */
-  correction: Clock | undefined;
+  /** The clock of the first member that refused it, including the compensating writes. */
+  compensation: Clock | undefined;
 
   constructor(number: number, author: string, clock: Clock, isRecorded: boolean) {
     this.number = number;
@@ -173,7 +173,7 @@ const rowsErasedBy = ({ intended }: Batch): string[] =>
   intended.filter((write) => isRowId(write) && write.after === NOTHING).map(({ key }) => key);
 
 /**
- * Whether `refused` is a refused delete of a row that `batch` erases too. The member's correction can then show the row
+ * Whether `refused` is a refused delete of a row that `batch` erases too. The member's compensating write can then show the row
  * again on the device of `batch`, which leads to the known faults F13 and F56.
  */
 export const wasRefusedDelete = (refused: Batch, batch: Batch): boolean =>

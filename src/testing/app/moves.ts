@@ -28,7 +28,7 @@ export function noteMoves(batch: Batch, earlier: readonly Batch[], version: Vers
   for (const { referrers } of below)
     for (const { child, onDelete } of referrers) if (onDelete === 'cascade') below.add(child);
 
-  const open = earlier.filter(({ correction }) => correction === undefined || !batch.clock.contains(correction));
+  const open = earlier.filter(({ compensation }) => compensation === undefined || !batch.clock.contains(compensation));
   for (const write of open.flatMap(({ intended }) => intended)) {
     const row = rowAt(version, write.key);
     const reference = row && cascadingOf(row).find(({ column }) => pathOfField(row, column) === write.path);

@@ -206,7 +206,7 @@ export class RelationCheck {
         if (isGone && row !== undefined && reference.onDelete === 'cascade')
           throw violation(11, `${this.#who} shows ${key}, which belongs to ${parentKey}, but not that row.`);
         const isCleared = row !== undefined && row[column.name] === undefined && issue === undefined;
-        // A correction may put back a field before its row's `id`. No row is hidden then, and the issues of those remains may lag.
+        // A compensating write may put back a field before its row's `id`. No row is hidden then, and the issues of those remains may lag.
         if (isGone || !(isCleared || (issue === ORPHANED && hidden.get(id)?.stored['id'] !== undefined))) continue;
         const why = mayRead(parentKey) ? 'it shows that row' : 'it may not read that row';
         throw violation(11, `${this.#who} takes the ${column.name} of ${key}, ${parentKey}, for deleted, but ${why}.`);

@@ -75,7 +75,7 @@ export function fallsWithAddition({ author, number, writes, clock }: Batch, { ba
       return record?.line && isOfKind(record.line) ? [record.map] : [];
     });
   const spent = stocksOf(writes, ({ sign }) => sign === '-' || sign === '>');
-  const wasKnown = ({ correction }: Batch): boolean => correction !== undefined && clock.contains(correction);
+  const wasKnown = ({ compensation }: Batch): boolean => compensation !== undefined && clock.contains(compensation);
   const failed = batches.filter(
     (other) => other.author === author && other.number < number && !other.isAccepted && !wasKnown(other),
   );

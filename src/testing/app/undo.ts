@@ -289,7 +289,7 @@ export class UndoCheck {
     this.#undos.push({ step, undo });
   }
 
-  /** Whether the step is a delete, and the correction of another user's refused delete shows its row again. */
+  /** Whether the step is a delete, and the compensating write of another user's refused delete shows its row again. */
   #isCorrectedOver({ batch }: Step): boolean {
     const isShown = ({ key }: Write): boolean => {
       const row = rowAt(this.#version, key);
@@ -310,8 +310,8 @@ export class UndoCheck {
     return shown(path, hostOf(this.#store).entries(path));
   }
 
-  #isKnownRefused({ isStored, correction }: Batch): boolean {
-    return !isStored && correction !== undefined && engineOf(this.#store).clock.contains(correction);
+  #isKnownRefused({ isStored, compensation }: Batch): boolean {
+    return !isStored && compensation !== undefined && engineOf(this.#store).clock.contains(compensation);
   }
 
   /** Returns what the records of a certain step may read as after its undo. Returns undefined for an open step. */
@@ -328,7 +328,7 @@ export class UndoCheck {
       if (!other.isRefused) return !this.#own.has(other) && !isEarlier;
       if (other.author !== batch.author) return other.isStored;
       // The step may have been built on a row that a refusal has since removed or restored.
-      const isKnownBefore = other.correction !== undefined && batch.clock.contains(other.correction);
+      const isKnownBefore = other.compensation !== undefined && batch.clock.contains(other.compensation);
       return (
         !isKnownBefore &&
         (!this.#isKnownRefused(other) || !this.#own.has(other) || !other.isRecorded || (isEarlier && isRowId(write)))

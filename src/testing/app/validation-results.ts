@@ -65,10 +65,10 @@ export class ValidationResults {
 
   /** Observes the calls of one member's replica to its rules. It changes none of their results. */
   watch(member: string, rules: Rules, engine: Engine): void {
-    const { evaluator, corrections } = rules;
+    const { evaluator, compensations } = rules;
     const evaluate = evaluator.evaluate.bind(evaluator);
-    const revert = corrections.revert.bind(corrections);
-    const discard = corrections.discard.bind(corrections);
+    const revert = compensations.revert.bind(compensations);
+    const discard = compensations.discard.bind(compensations);
     const changed = rules.changed.bind(rules);
     this.#engines.set(member, engine);
     /** Whether this member's latest validation result allows the write. */
@@ -82,7 +82,7 @@ export class ValidationResults {
       for (const write of writes) isAllowed.set(write, refusal === null);
       return refusal;
     };
-    corrections.revert = (changes, refusal, ...rest) => {
+    compensations.revert = (changes, refusal, ...rest) => {
       const writes = this.#writesOf(changes);
       const batches = new Set(writes.map(({ batch }) => batch));
       for (const batch of batches)
@@ -91,10 +91,10 @@ export class ValidationResults {
       for (const write of writes) write.isRefused = true;
       for (const write of writes) write.batch.isAgainstRules ||= isAllowed.get(write) === false;
       const result = revert(changes, refusal, ...rest);
-      for (const batch of batches) batch.correction ??= engine.clock.clone();
+      for (const batch of batches) batch.compensation ??= engine.clock.clone();
       return result;
     };
-    corrections.discard = (changes) => {
+    compensations.discard = (changes) => {
       const paths = changes.map(({ path }) => path);
       const batch = this.#ledger.record(engine, `the rules of ${member}`, paths, () => discard(changes));
       if (batch === undefined) return;
@@ -110,7 +110,7 @@ export class ValidationResults {
       if (path[0] === SYSTEM) return;
       if (isFile(path, after.entries)) this.#ledger.files.add(path);
       for (const write of after.entries.flatMap((entry) => this.#ledger.writeOf(entry) ?? [])) {
-        // Members store the totals of a refused addition too, with a correction that cancels them.
+        // Members store the totals of a refused addition too, with a compensating write that cancels them.
         if (write.isStored || (write.isRefused && isAllowed.get(write) !== true)) continue;
         if (isAllowed.get(write) === false)
           this.#parts.fail(violation(1, `The rules refuse ${write.batch.name}, but ${member} stores it.`));

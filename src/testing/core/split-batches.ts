@@ -2,14 +2,14 @@
  * What the oracle expects of a batch that a lost right has *split*: the leaf withholds one part, and a member refuses the
  * rest (src/core/replica/rules/receiving/gate.ts).
  *
- * Only a split batch may be refused, and a member may correct only its records. A correction copies a value unchanged,
- * or removes such a copy. A counter must have the value that it would have without the refused events and corrections.
+ * Only a split batch may be refused, and a member may correct only its records. A compensating write copies a value unchanged,
+ * or removes such a copy. A counter must have the value that it would have without the refused events and compensating writes.
  */
 import { TOMBSTONE } from '../../../crdts/records/record.ts';
 import { Clock } from '../../../crdts/causality/clock.ts';
 import { SYSTEM } from '../../../crdts/encoding/path.ts';
 import { isCounter } from '../../core/replica/rules/validation/rule.ts';
-import { CORRECTION_TIME } from '../../core/replica/rules/correcting/values.ts';
+import { COMPENSATION_TIME } from '../../core/replica/rules/compensation/values.ts';
 import { refusedDotsOf, stateIn } from '../../core/replica/outcomes/stored-refusals.ts';
 import { failure } from '../kit/failure.ts';
 import { isSame } from './disk-records.ts';
@@ -24,7 +24,7 @@ export class SplitBatches {
   readonly #processes: Processes;
   readonly #oracle: Oracle;
   readonly #batches = new Set<string>();
-  readonly #corrections = new Set<DotId>();
+  readonly #compensations = new Set<DotId>();
 
   constructor(processes: Processes, oracle: Oracle) {
     this.#processes = processes;
@@ -41,7 +41,7 @@ export class SplitBatches {
     return this.#batches.has(batchOf(event)) && !event.path.startsWith(SYSTEM);
   }
 
-  /** Call for an event that no operation has requested. Returns whether it is a valid correction. */
+  /** Call for an event that no operation has requested. Returns whether it is a valid compensating write. */
   admits(event: SimulatedEvent): boolean {
     const { id, run, path } = event;
     if (this.#batches.size === 0 || this.#processes.nodes[run.node]?.role !== 'member') return false;
@@ -51,10 +51,10 @@ export class SplitBatches {
     const { kind, time, expires, body } = event.entry;
     const isValid =
       kind === TOMBSTONE
-        ? time === CORRECTION_TIME && replaced.every((each) => this.#corrections.has(each.id))
+        ? time === COMPENSATION_TIME && replaced.every((each) => this.#compensations.has(each.id))
         : replaced.some(({ entry }) => entry.time === time && entry.expires === expires && isSame(entry.body, body));
-    if (isValid || isCounter(path)) this.#corrections.add(id);
-    return this.#corrections.has(id);
+    if (isValid || isCounter(path)) this.#compensations.add(id);
+    return this.#compensations.has(id);
   }
 
   /** After settling: returns the events of the batches that leaves list as refused. */
@@ -74,7 +74,7 @@ export class SplitBatches {
 
   /** Returns the expected result of the events in `clock`. */
   expect(clock: Clock): Expected {
-    if (this.#corrections.size === 0) return this.#oracle.expect(clock);
+    if (this.#compensations.size === 0) return this.#oracle.expect(clock);
     const refused = this.checkRefused();
     const events = [...this.#oracle.events()];
     const isRefused = ({ actor, n }: SimulatedEvent): boolean => refused.has(actor, n);
@@ -85,7 +85,7 @@ export class SplitBatches {
     );
     const counted = events.map((event) => {
       if (event.chain === undefined && event.seen === undefined) return event;
-      if (isRefused(event) || this.#corrections.has(event.id)) return { ...event, delta: 0n, seen: [] };
+      if (isRefused(event) || this.#compensations.has(event.id)) return { ...event, delta: 0n, seen: [] };
       return event;
     });
     return { live, counters: expectedOf(counted, clock).counters };

@@ -68,9 +68,9 @@ class Model {
   readonly #fault: Fault | undefined;
   readonly #runs = new Map<string, number>();
   readonly #requests: { giver: string; asker: string; amount: number; total: bigint; given: number }[] = [];
-  /** The leaf's batches without a verdict, and the corrections that it has yet to get. */
+  /** The leaf's batches without a verdict, and the compensating writes that it has yet to get. */
   readonly #uploads: Edit[][] = [];
-  readonly #corrections: Edit[] = [];
+  readonly #compensations: Edit[] = [];
   /** The leaf's lines as members have accepted them. */
   readonly #accepted: Disk = new Map();
   #tab: Disk = new Map();
@@ -206,13 +206,13 @@ class Model {
     const isAsked = edits.some(({ path }) => lineAt(path)?.sign !== '>');
     const isChecked = this.#fault !== 'a member does not check the share of a leaf';
     if ((isBeyond && isChecked) || (isRefusedByRule && isAsked))
-      this.#corrections.push(...edits.filter(({ path }) => lineAt(path)));
+      this.#compensations.push(...edits.filter(({ path }) => lineAt(path)));
     else this.#publish(this.#accepted, LEAF, edits);
     return true;
   }
 
   correct(): boolean {
-    const edit = this.#corrections.shift();
+    const edit = this.#compensations.shift();
     if (edit !== undefined) this.#apply(this.disk(LEAF), LEAF, edit, -1);
     return edit !== undefined;
   }

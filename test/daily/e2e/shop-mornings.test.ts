@@ -66,7 +66,7 @@ test('tills get in sync and save their orders at members that have missed days',
       expect(members.map((each) => each.status().links.length + 1)).toEqual(names.map(() => names.length)),
     );
     if (day === 0) await load(project, loads, office.port as number);
-    // The tills still have yesterday's price from another member. This one cannot tell it from a correction.
+    // The tills still have yesterday's price from another member. This one cannot tell it from a compensating write.
     await office.map('products/cup').set('price', 7 + day);
     await shop.stockOf(office, 'ticket').add(4);
     const novelty = `novelty${day}`;

@@ -95,7 +95,7 @@ test("a script may skip a value that the member's view still holds back", async 
   expect(counts).toMatchObject({ 'rows confirmed': 1 });
 });
 
-test('a reset that has seen the first reissue of a counter cancels the second', async () => {
+test('a reset that has seen the first compensating value of a counter cancels the second', async () => {
   const story = { seed: 795_113_002, runs: 1, replay: [2, 5, 6, 16, 18, 19, 20, 22, 25, 40] };
   expect((await testBoard({ members: 3 }, story)).counts['batches refused']).toBe(3);
 });

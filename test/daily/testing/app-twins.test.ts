@@ -22,7 +22,7 @@ test.each(Object.entries(TWIN_SETTINGS))('a restore ends like a restart: %s', { 
   if (isDefaultSeed) expect(counts['restores compared']).toBeGreaterThan(0);
 });
 
-test('law 15 reports the known fault F79: an offline delete misses a row that a lost member has reissued', {
+test('law 15 reports the known fault F79: an offline delete misses a row that a lost member has rewritten', {
   timeout,
 }, async () => {
   const story = { seed: 1, runs: 1, replay: Array.from({ length: 37 }, (_, i) => i + 1) };

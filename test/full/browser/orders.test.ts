@@ -213,7 +213,7 @@ describe("a follower's removal that has not seen the leader's writes", () => {
     else expect(amount).toBe(unseen);
   });
 
-  test("is not undone on top of the correction of the leader's refused reset", async () => {
+  test("is not undone on top of the compensating write of the leader's refused reset", async () => {
     const { member, leader, follower, validate } = await lagging((tab) => tab.counter('n').add(5));
     const history = undoHistory(follower);
     await leader.counter('n').add(1);

@@ -100,7 +100,7 @@ describe('a till at a member that was off the day before', () => {
     expect(onB(steps, (store) => store.stock('p-ticket').get())).toBe(7);
   });
 
-  /** B cannot tell A's older price from a correction, so it waits for A. */
+  /** B cannot tell A's older price from a compensating write, so it waits for A. */
   const twoPrices = [
     ...monday(stock(A, 'take', 8), set(A, 'p-price', 1), set(TILL, 'monday-1', 1)),
     set(B, 'p-price', 2),

@@ -77,7 +77,7 @@ const NOT_IN_PAGES = [
   'src/core/replica/members/monitor.ts',
   'src/core/replica/rule-features.ts',
   'src/core/replica/rules/validation/client-edits.ts',
-  'src/core/replica/rules/correcting/corrections.ts',
+  'src/core/replica/rules/compensation/compensations.ts',
   'src/core/replica/rules/validation/evaluator.ts',
   'src/core/replica/rules/receiving/gate.ts',
   'src/core/replica/rules/validation/rule-runner.ts',

@@ -356,7 +356,7 @@ const SCRIPTS: Readonly<Record<string, (stage: Stage) => void>> = {
       return stage.end('Diverged', KEY, 'first');
     }
     if (!hasRefused()) failure('NotRefused', `${a.name} has refused nothing.`);
-    // B has the correction by now. The round completes before A hears of the first value.
+    // B has the compensating write by now. The round completes before A hears of the first value.
     cluster.directions.hold(writer.index, a.index, false, cluster.nowMs);
     stage.wait();
     cluster.directions.hold(b.index, a.index, false, cluster.nowMs);

@@ -49,9 +49,9 @@ import { isOn, turnOn } from '../../../../crdts/types/toggle.ts';
 import { PURGE_CLOCKS, type Seen } from '../../../core/replica/trash/purge-clocks.ts';
 import type { TrashNotes } from '../../../core/replica/trash/trash-notes.ts';
 import type { Horizon } from '../../../core/replica/members/horizon.ts';
-import { reissueAt } from '../../../core/replica/rules/correcting/correction-notes.ts';
+import { compensatingValueAt } from '../../../core/replica/rules/compensation/compensation-notes.ts';
 import { awaitsIndex } from '../../../core/replica/rules/validation/reader.ts';
-import { except } from '../../../core/replica/rules/correcting/values.ts';
+import { except } from '../../../core/replica/rules/compensation/values.ts';
 import { type Belongings, belongingsAt } from '../../../core/schema/belongings.ts';
 import { type CascadeStep, planCascade, stepsOf } from '../../../core/schema/cascade.ts';
 import { Catalog, type DescribedCollection, type Referrer } from '../../../core/schema/catalog.ts';
@@ -361,7 +361,7 @@ export class Purge {
   /** A value that a refusal has brought back is as old as its original. */
   #isLate(events: Clock, entry: Entry): boolean {
     if (entry.kind !== 'live' || events.has(entry.actor, entry.n)) return false;
-    const { actor, n } = reissueAt(this.#space.replica.engine, entry)?.original ?? entry;
+    const { actor, n } = compensatingValueAt(this.#space.replica.engine, entry)?.original ?? entry;
     return !events.has(actor, n);
   }
 

@@ -154,7 +154,7 @@ export class UnsentMoves {
     return this.#unvalidatedAt(path, unsent) ?? this.#restoredAt(path, unsent);
   }
 
-  /** Returns the last move of a reference, unless a member has it, or has replaced it with a correction. */
+  /** Returns the last move of a reference, unless a member has it, or has replaced it with a compensating write. */
   #unvalidatedAt(path: Path, unsent: Clock): Unvalidated | undefined {
     const { source } = this.#table.hub;
     const ids = source.entries(idPathOf(path));

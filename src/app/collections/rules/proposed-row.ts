@@ -12,7 +12,7 @@ import { byPrecedence, decodeValue } from '../../../../crdts/types/register.ts';
 import type { SpaceReader, PathEntries } from '../../../core/replica/rules/validation/reader.ts';
 import type { Change, RestoreOf } from '../../../core/replica/rules/validation/rule.ts';
 import { hasHappenedIn } from '../../../core/replica/stock/stock-validation.ts';
-import { except } from '../../../core/replica/rules/correcting/values.ts';
+import { except } from '../../../core/replica/rules/compensation/values.ts';
 import type { Column, Definition } from '../schema/definition.ts';
 import { recordsOf } from './read-rows.ts';
 import { rowOfRecords } from '../reading/row-records.ts';

@@ -17,7 +17,7 @@ import { isEntered } from '../../../../crdts/causality/timestamp.ts';
 import { decodeValue, rivals } from '../../../../crdts/types/register.ts';
 import type { SpaceReader } from '../../../core/replica/rules/validation/reader.ts';
 import { type Change, isCounter, type ProposedBatch } from '../../../core/replica/rules/validation/rule.ts';
-import { except } from '../../../core/replica/rules/correcting/values.ts';
+import { except } from '../../../core/replica/rules/compensation/values.ts';
 import type { Definition, Reference } from '../schema/definition.ts';
 import { isSame } from '../schema/equality.ts';
 import { isRemoval, type ProposedRow } from './proposed-row.ts';

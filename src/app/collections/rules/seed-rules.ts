@@ -14,7 +14,7 @@ import { markerPathOf } from '../../../../crdts/rows/seed-marker.ts';
 import { stockRecordAt } from '../../../../crdts/stocks/stock-path.ts';
 import { isUndoTombstone } from '../../../../crdts/types/counter-undo.ts';
 import { decodeValue } from '../../../../crdts/types/register.ts';
-import { except } from '../../../core/replica/rules/correcting/values.ts';
+import { except } from '../../../core/replica/rules/compensation/values.ts';
 import { type Change, isCounter, type ProposedBatch } from '../../../core/replica/rules/validation/rule.ts';
 import type { AnyRow } from '../reading/rows.ts';
 import { mapOf } from '../relations/relations.ts';

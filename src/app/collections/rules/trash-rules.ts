@@ -7,7 +7,7 @@ import { closuresIn, isClosure } from '../../../../crdts/rows/closed-mark.ts';
 import { EDITED_SUFFIX, isTrashMark, PURGED_SUFFIX, TRASHED_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
 import { decodeValue } from '../../../../crdts/types/register.ts';
 import type { Change, ProposedBatch } from '../../../core/replica/rules/validation/rule.ts';
-import { except } from '../../../core/replica/rules/correcting/values.ts';
+import { except } from '../../../core/replica/rules/compensation/values.ts';
 import { isRemoval, type ProposedRow } from './proposed-row.ts';
 import { isEdited, onlyAdds } from './relation-rules.ts';
 import { isPurged, isTrashed, mapOf, PURGED_REASON } from '../relations/relations.ts';

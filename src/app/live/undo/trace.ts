@@ -9,8 +9,8 @@
  * An entry is *own* if a batch of this history has made its dot. It is *foreign* if no batch has made or seen it. So
  * Bob's write of an equal value is foreign, and so is a write of Ann's other tab.
  *
- * A member that reverts a refused write is not another writer. Its *corrections* are of two kinds, and either may come
- * alone: a tombstone with the timestamp 0, and a *reissue* of the earlier value under a dot of its own. A reissue keeps
+ * A member that reverts a refused write is not another writer. Its *compensating writes* are of two kinds, and either may come
+ * alone: a tombstone with the timestamp 0, and a *compensating value* of the earlier value under a dot of its own. A compensating value keeps
  * the timestamp of its original, by which a trace recognises it (decision 26).
  */
 import type { Clock } from '../../../../crdts/causality/clock.ts';
@@ -93,7 +93,7 @@ export const isReset = ({ seen, made, after }: Change): boolean =>
 export const withStoredTime = (entry: TracedEntry, nowMs = 0): Entry =>
   entry.pending ? { ...entry, time: appliedTime(entry, entry.pending.currentTime ?? nowMs * 1_000) } : entry;
 
-const isCorrection = ({ kind, time }: Entry): boolean => kind === TOMBSTONE && time === 0;
+const isCompensation = ({ kind, time }: Entry): boolean => kind === TOMBSTONE && time === 0;
 
 const isAmong = (entries: readonly Entry[], entry: Entry): boolean => entries.some((each) => isSameDot(each, entry));
 
@@ -206,17 +206,17 @@ export abstract class Trace {
   }
 
   /**
-   * Whether an entry that has the timestamp of a known one can be its reissue. That is so for a value that a user has
+   * Whether an entry that has the timestamp of a known one can be its compensating value. That is so for a value that a user has
    * entered. But the timestamp of a restored value is derived from its original (crdts/records/origin.ts):
    *
    * 1. Ann and Bob concurrently delete the value "a", and both undo that.
    * 2. The two restored values have the same payload and the same timestamp.
-   * 3. Bob's is foreign all the same. Unlike a reissue, it comes from a leaf, or its dot follows the tombstone of an
+   * 3. Bob's is foreign all the same. Unlike a compensating value, it comes from a leaf, or its dot follows the tombstone of an
    *    undo.
    */
-  protected mayBeReissue(entry: Entry, entries: readonly Entry[]): boolean {
+  protected mayBeCompensatingValue(entry: Entry, entries: readonly Entry[]): boolean {
     const previous = { actor: entry.actor, n: entry.n - 1 };
-    const isRestore = ofKind(entries, TOMBSTONE).some((each) => isSameDot(each, previous) && !isCorrection(each));
+    const isRestore = ofKind(entries, TOMBSTONE).some((each) => isSameDot(each, previous) && !isCompensation(each));
     return isEntered(entry) || (!isRestore && this.lookups.isMember(entry.actor));
   }
 
@@ -243,16 +243,16 @@ export const newTrace = (path: Path, lookups: Lookups): Trace =>
 class ValueTrace extends Trace {
   foreign(entries: readonly Entry[], nowMs: number): readonly Entry[] {
     const live = liveEntries(entries, nowMs);
-    // A reissue replaces its original, so an entry beside the original is no reissue:
+    // A compensating value replaces its original, so an entry beside the original is no compensating value:
     // 1. Ann and Bob both write "x", and happen to get the same timestamp.
-    // 2. The record holds both entries. Bob's looks like a reissue of Ann's, but hers is still live.
+    // 2. The record holds both entries. Bob's looks like a compensating value of Ann's, but hers is still live.
     // 3. So it is foreign, and Ann's undo leaves it.
     // Restored values often share a timestamp, so only an entered value counts as a twin.
     const hasOwnTwin = ({ time }: Entry): boolean =>
       live.some((each) => each.time === time && isEntered(each) && this.isOwn(each));
     return live.filter((entry) => {
-      const mayBeReissue = (): boolean => !hasOwnTwin(entry) && this.mayBeReissue(entry, entries);
-      return !this.changes.findLast((change) => isKnownTo(change, entry, mayBeReissue));
+      const mayBeCompensatingValue = (): boolean => !hasOwnTwin(entry) && this.mayBeCompensatingValue(entry, entries);
+      return !this.changes.findLast((change) => isKnownTo(change, entry, mayBeCompensatingValue));
     });
   }
 
@@ -268,16 +268,16 @@ class ValueTrace extends Trace {
   }
 }
 
-/** Whether the entry is one that the change has made or seen, or a member's reissue of one. */
-function isKnownTo(change: Change, entry: Entry, mayBeReissue: () => boolean): boolean {
+/** Whether the entry is one that the change has made or seen, or a member's compensating value of one. */
+function isKnownTo(change: Change, entry: Entry, mayBeCompensatingValue: () => boolean): boolean {
   const isIt = (known: TracedEntry): boolean => isSameDot(known, entry) || known.pending?.hasMade(entry) === true;
-  // Two devices may use one timestamp at the same moment, so a reissue must have the payload too.
+  // Two devices may use one timestamp at the same moment, so a compensating value must have the payload too.
   const isOriginal = (known: TracedEntry): boolean =>
     withStoredTime(known).time === entry.time && isSameBody(known, entry);
   return (
     hasMade(change, entry) ||
     change.seen.some(isIt) ||
-    ([...change.seen, ...change.made].some(isOriginal) && mayBeReissue())
+    ([...change.seen, ...change.made].some(isOriginal) && mayBeCompensatingValue())
   );
 }
 
@@ -291,15 +291,15 @@ class CounterTrace extends Trace {
   /** The entries at the last call of `observe`. */
   #observed: readonly Entry[] = [];
   /**
-   * The chains after the last correction. They count as own, because they may hold this history's additions:
+   * The chains after the last compensating write. They count as own, because they may hold this history's additions:
    *
    * 1. Ann adds 5.
-   * 2. Bob resets the counter. A member refuses that, and reissues the 5 in a chain of its own.
+   * 2. Bob resets the counter. A member refuses that, and writes the 5 again, in a chain of its own.
    * 3. Ann's chain is gone, but her addition counts, and she can still undo it.
    */
   #corrected: readonly Chain[] = [];
   /** An own change was refused since the last call of `observe`. */
-  #isCorrectionDue = false;
+  #isCompensationDue = false;
 
   foreign(): readonly Entry[] {
     return [];
@@ -314,7 +314,7 @@ class CounterTrace extends Trace {
    */
   override refuse(refused: Change): void {
     super.refuse(refused);
-    this.#isCorrectionDue = true;
+    this.#isCompensationDue = true;
     for (const change of this.changesAfter(refused)) {
       if (isReset(change)) return void (change.amount += refused.amount);
       change.total -= refused.amount;
@@ -329,19 +329,19 @@ class CounterTrace extends Trace {
       last.applied ??= ofKind(entries, 'live').filter(isApplied).map(copyOf)[0];
     }
     const added = entries.filter((entry) => !isAmong(this.#observed, entry) && !this.isOwn(entry));
-    const resets = ofKind(added, TOMBSTONE).filter((entry) => !isCorrection(entry) && !isUndoTombstone(entry));
-    // A correction's tombstone may be dropped before this call. Its reissue is then recognised by the timestamp of an
+    const resets = ofKind(added, TOMBSTONE).filter((entry) => !isCompensation(entry) && !isUndoTombstone(entry));
+    // A compensating write's tombstone may be dropped before this call. Its compensating value is then recognised by the timestamp of an
     // entry that has gone without a reset.
     const gone = ofKind([...this.#observed, ...(last?.made ?? [])], 'live').filter((entry) => !isAmong(entries, entry));
-    const isReissue = ({ time }: Entry): boolean =>
+    const isCompensatingValue = ({ time }: Entry): boolean =>
       resets.length === 0 && gone.some((each) => withStoredTime(each).time === time);
     if (
-      this.#isCorrectionDue ||
-      added.some(isCorrection) ||
-      added.some((each) => isReissue(each) && this.mayBeReissue(each, entries))
+      this.#isCompensationDue ||
+      added.some(isCompensation) ||
+      added.some((each) => isCompensatingValue(each) && this.mayBeCompensatingValue(each, entries))
     )
       this.#corrected = ofKind(entries, 'live').map(chainOf);
-    this.#isCorrectionDue = false;
+    this.#isCompensationDue = false;
     this.#observed = entries.map(copyOf);
 
     if (resets.length === 0) return;

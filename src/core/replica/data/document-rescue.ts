@@ -32,7 +32,7 @@ import { type Entry, ofKind, type StoredRecord, TOMBSTONE } from '../../../../cr
 import { replaceChunks } from '../../../../crdts/types/chunks.ts';
 import type { Core } from '../../sync/core.ts';
 import type { Link } from '../../sync/link.ts';
-import { CORRECTION_TIME } from '../rules/correcting/values.ts';
+import { COMPENSATION_TIME } from '../rules/compensation/values.ts';
 
 /** Bytes of removed chunks that may wait for a decision. Beyond it, all are decided with what is known. */
 const WAITING_BYTES_MAX = 64 * 2 ** 20;
@@ -98,16 +98,17 @@ export class DocumentRescue {
     // A member has refused what it removes here. Writing that again would get around the rule.
     if (
       ofKind(after.entries, TOMBSTONE).some(
-        (tombstone) => tombstone.time === CORRECTION_TIME && !had.has(nameOf(tombstone)),
+        (tombstone) => tombstone.time === COMPENSATION_TIME && !had.has(nameOf(tombstone)),
       )
     )
       return;
     const gained = after.entries.filter((entry) => !had.has(nameOf(entry)));
-    const isReissue = ({ kind, time }: Entry, replaced: Entry): boolean =>
+    const isCompensatingValue = ({ kind, time }: Entry, replaced: Entry): boolean =>
       kind === 'live' && (time < replaced.time || before.entries.some((each) => each.time === time));
     for (const entry of ofKind(before.entries, 'live')) {
       // A refusal may also put an earlier value in its place. A restore of that could be refused in turn, without end.
-      if (has.has(nameOf(entry)) || (gained.length > 0 && gained.every((each) => isReissue(each, entry)))) continue;
+      if (has.has(nameOf(entry)) || (gained.length > 0 && gained.every((each) => isCompensatingValue(each, entry))))
+        continue;
       addToGroup(this.#removed, document, { path, entry });
     }
   }

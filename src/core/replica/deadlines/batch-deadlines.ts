@@ -32,7 +32,7 @@ import type { ShownRecords } from '../data/shown-records.ts';
 import { chainNameOf } from '../rules/validation/forwarded.ts';
 import type { BatchView } from '../rules/validation/features.ts';
 import { type Change, isCounter, type Refusal } from '../rules/validation/rule.ts';
-import { except } from '../rules/correcting/values.ts';
+import { except } from '../rules/compensation/values.ts';
 
 /** The reason for refusing a write whose revivals the member does not remove. */
 export const HAS_EXPIRED = 'The key has expired, and this write would bring back its values.';

@@ -211,8 +211,8 @@ export class Duplicates {
     const revert = unlessMalformed(() => planRevert(engine, identity.node, loser, winner));
     // A counter is corrupt. The scrub will fetch it again.
     if (revert === null) return;
-    const { removals, corrections, kept } = revert;
-    this.#parts.write(mayRevert ? [...removals, ...corrections, removeRecord(path)] : removals);
+    const { removals, compensations, kept } = revert;
+    this.#parts.write(mayRevert ? [...removals, ...compensations, removeRecord(path)] : removals);
     if (!mayRevert) {
       this.#partlyReverted.add(path);
       return;

@@ -35,7 +35,7 @@ export interface Revert {
   /** Of list items and values. Any number of members may write these. */
   readonly removals: Edit[];
   /** Of counters and stocks. Each member that wrote these would count. */
-  readonly corrections: Edit[];
+  readonly compensations: Edit[];
   readonly kept: Kept[];
 }
 
@@ -45,8 +45,8 @@ export function planRevert(engine: Engine, holder: string, loser: Attempt, winne
   dots.add(loser.actor, loser.first, loser.n);
   const held = engine.walk(dots.clone(), Number.POSITIVE_INFINITY).filter(({ path }) => path[0] !== SYSTEM);
   if (loser.effects === undefined || winner.effects === undefined)
-    return { removals: [], corrections: [], kept: [{ reason: 'large-batch', path: held[0]?.path }] };
-  const revert: Revert = { removals: [], corrections: [], kept: [] };
+    return { removals: [], compensations: [], kept: [{ reason: 'large-batch', path: held[0]?.path }] };
+  const revert: Revert = { removals: [], compensations: [], kept: [] };
 
   const items = new Set(repeatedItems(loser.effects, winner.effects));
   for (const item of items) revertItem(engine, item, dots, revert);
@@ -58,7 +58,7 @@ export function planRevert(engine: Engine, holder: string, loser: Attempt, winne
   for (const [path, ofPath] of groupBy(additions, (addition) => addition.path)) {
     const line = stockRecordAt(path)?.line;
     if (line) for (const addition of ofPath) revertLine(holder, addition, revert);
-    else revert.corrections.push(...counterEdits(engine, path, loser, ofPath));
+    else revert.compensations.push(...counterEdits(engine, path, loser, ofPath));
   }
 
   const values = new Set(winner.effects.values);
@@ -116,13 +116,13 @@ function targetOf({ path }: Addition): string {
 }
 
 /** A gift changes no amount, so it needs no repair. */
-function revertLine(holder: string, { path, amount }: Addition, { corrections, kept }: Revert): void {
+function revertLine(holder: string, { path, amount }: Addition, { compensations, kept }: Revert): void {
   const record = stockRecordAt(path);
   if (record?.line?.sign === '+') kept.push({ reason: 'stock-addition', path, amount });
   if (record?.line?.sign !== '-') return;
   // Unlike `Ledger.add`, this does not open the generation, so a deleted stock stays deleted.
   const line = linePath(record.map, { generation: record.generation, writer: holder, sign: '+', other: '' });
-  corrections.push(addToCounter(line, amount));
+  compensations.push(addToCounter(line, amount));
 }
 
 function counterEdits(engine: Engine, path: Path, { actor }: Dot, additions: readonly Addition[]): Edit[] {

@@ -4,11 +4,11 @@
  * reasons.
  *
  * A leaf applies its writes before any member sees them, and a join cannot take them back. So a member that refuses a
- * write must write *corrections*: events of its own that give every replica the old values again.
+ * write must write *compensating writes*: events of its own that give every replica the old values again.
  *
  *     receiving/    collects a leaf's records into whole batches, in the order of writing     start with gate.ts
  *     validation/   decides whether a batch is allowed, and whether that must wait            start with batch-validator.ts
- *     correcting/   reverts a refused batch, without undoing concurrent writes                start with corrections.ts
+ *     compensation/ reverts a refused batch, without undoing concurrent writes                start with compensations.ts
  *     notifying/    tells the leaf what was refused                                           start with notices.ts
  *
  * The path of one batch:
@@ -17,14 +17,14 @@
  * 2. validation/batch-validator.ts computes each record before and after the join, and stores nothing. validation/evaluator.ts checks
  *    those changes, and has validation/rule-runner.ts ask the app's rules. That gives a *validation result*.
  * 3. If the validation result needs something that this member lacks, the batch is *postponed*: the leaf sends it again later.
- * 4. An allowed batch is joined. If it was concurrent with an earlier correction, it is applied to that too.
- * 5. For a refused batch, correcting/corrections.ts adds the dot of "b" to the clock without storing the value, and
+ * 4. An allowed batch is joined. If it was concurrent with an earlier compensating write, it is applied to that too.
+ * 5. For a refused batch, compensation/compensations.ts adds the dot of "b" to the clock without storing the value, and
  *    writes "a" again under a new dot. In the same commit, notifying/notices.ts writes a *notice* for Ann's leaf.
  *
- * The edits of an HTTP or Redis client are not applied yet, and so need no correction. validation/client-edits.ts passes
+ * The edits of an HTTP or Redis client are not applied yet, and so need no compensating write. validation/client-edits.ts passes
  * them to the evaluator, and a refusal throws before anything is written.
  *
- * A member without rules has this component too. It enforces quotas, and completes the corrections of other members.
+ * A member without rules has this component too. It enforces quotas, and completes the compensating writes of other members.
  */
 import { type Path, SYSTEM } from '../../../../crdts/encoding/path.ts';
 import type { StoredRecord } from '../../../../crdts/records/record.ts';
@@ -36,8 +36,8 @@ import { encodeClock } from '../../sync/clocks/wire-clock.ts';
 import type { ShownRecords } from '../data/shown-records.ts';
 import type { Links } from '../links/links.ts';
 import { ClientEdits } from './validation/client-edits.ts';
-import { Corrections } from './correcting/corrections.ts';
-import { CounterCorrections } from './correcting/counters.ts';
+import { Compensations } from './compensation/compensations.ts';
+import { CounterCompensations } from './compensation/counters.ts';
 import { Digests } from './validation/digests.ts';
 import { DocumentBarriers } from './validation/document-barriers.ts';
 import { Evaluator } from './validation/evaluator.ts';
@@ -45,7 +45,7 @@ import type { Features } from './validation/features.ts';
 import { LinkGate } from './receiving/gate.ts';
 import type { HeldRecords } from './receiving/held-records.ts';
 import { Inquiries } from './validation/inquiries.ts';
-import { isNote, Notes, type Write } from './correcting/correction-notes.ts';
+import { isNote, Notes, type Write } from './compensation/compensation-notes.ts';
 import { Notices } from './notifying/notices.ts';
 import { Usage } from './validation/quota.ts';
 import type { RecordSource } from './validation/reader.ts';
@@ -53,7 +53,7 @@ import { Restores } from './validation/restores.ts';
 import type { AnyRule } from './validation/rule.ts';
 import { RuleRunner } from './validation/rule-runner.ts';
 import { Unsettled } from './notifying/unsettled.ts';
-import { type AddAll, ValueCorrections } from './correcting/values.ts';
+import { type AddAll, ValueCompensations } from './compensation/values.ts';
 
 export interface RulesParts {
   readonly core: Core;
@@ -78,7 +78,7 @@ export class Rules {
   /** Validates what this member writes for an HTTP or Redis client. */
   readonly clientEdits: ClientEdits;
   /** Reverts the refused batches of leaves. */
-  readonly corrections: Corrections;
+  readonly compensations: Compensations;
   /** Asks the other members which events they have. */
   readonly inquiries: Inquiries;
   /** Recognises the undo of a delete. Null unless a rule has `needsRestores`. */
@@ -86,7 +86,7 @@ export class Rules {
   /** The bytes that count against quotas. */
   readonly usage: Usage;
   readonly #parts: RulesParts;
-  /** What members remember about their corrections. */
+  /** What members remember about their compensating writes. */
   readonly #notes: Notes;
   /** Tells whether records read the same. */
   readonly #digests: Digests;
@@ -110,8 +110,8 @@ export class Rules {
     const recordsAt = (nowMs: number): RecordSource => recordsForRules(parts, nowMs);
 
     const notes = new Notes(engine, write, wallMs);
-    const values = new ValueCorrections(engine, notes, write, (...all) => writing.addAll(...all));
-    const counters = new CounterCorrections(engine, core.identity, notes, write);
+    const values = new ValueCompensations(engine, notes, write, (...all) => writing.addAll(...all));
+    const counters = new CounterCompensations(engine, core.identity, notes, write);
     const notices = new Notices({
       features,
       engine,
@@ -132,7 +132,16 @@ export class Rules {
     this.runner = new RuleRunner({ ...common, features, restores, recordsAt }, rules);
     this.evaluator = new Evaluator({ ...common, runner: this.runner, barriers, usage, features, corrupt });
     this.clientEdits = new ClientEdits(core, this.evaluator, this.runner);
-    this.corrections = new Corrections({ ...common, values, notices, barriers, write, ensureActor, shownAt, linksTo });
+    this.compensations = new Compensations({
+      ...common,
+      values,
+      notices,
+      barriers,
+      write,
+      ensureActor,
+      shownAt,
+      linksTo,
+    });
     this.inquiries = new Inquiries(core, now);
     this.restores = restores;
     this.#parts = parts;
@@ -146,7 +155,7 @@ export class Rules {
   /** Creates the gate through which one link's records reach the engine. See `GateParts` for `postponesRefusal`. */
   gate(link: Link, receiveHooks: ReceiveHooks, postponesRefusal: () => boolean): Gate {
     const { core, now, links, features } = this.#parts;
-    const { evaluator, runner, corrections, inquiries, restores } = this;
+    const { evaluator, runner, compensations, inquiries, restores } = this;
     return new LinkGate({
       core,
       now,
@@ -156,7 +165,7 @@ export class Rules {
       wake: () => links.parking?.wake(link),
       evaluator,
       runner,
-      corrections,
+      compensations,
       inquiries,
       features,
       restores,

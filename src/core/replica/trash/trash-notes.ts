@@ -20,7 +20,7 @@ import { endOfKeys } from '../../../../crdts/ordered/stored-map.ts';
 import { readChecksummed, withChecksum } from '../../sync/checksummed.ts';
 import type { Core, Now } from '../../sync/core.ts';
 import { SKEW_MAX_MS } from '../checks/wall-clock.ts';
-import { except } from '../rules/correcting/values.ts';
+import { except } from '../rules/compensation/values.ts';
 import type { Writing } from '../writing.ts';
 import { PurgeClocks } from './purge-clocks.ts';
 

@@ -23,7 +23,7 @@ import { REFUSED_OFFSET, type Span, spansOf } from '../../../../crdts/types/coun
 import { registerValue, rivals } from '../../../../crdts/types/register.ts';
 import { turnOff } from '../../../../crdts/types/toggle.ts';
 import { PendingRemovals } from '../../../core/replica/data/pending-removals.ts';
-import { reissueIn } from '../../../core/replica/rules/correcting/correction-notes.ts';
+import { compensatingValueIn } from '../../../core/replica/rules/compensation/compensation-notes.ts';
 import type { RecordReader } from '../../files/stored-contents.ts';
 
 type Read = RecordReader['entries'];
@@ -77,7 +77,7 @@ export function hasBegunAgain(path: Path, before: readonly Entry[], live: Record
   const stock = stockRecordAt(path);
   if (stock !== null) return new Ledger(live, stock.map).amount > 0n;
   if (typeOf(path) !== 'counter') return false;
-  // Reissues do not count here. A counter of which they explain only a part gets the rest twice.
+  // Compensating values do not count here. A counter of which they explain only a part gets the rest twice.
   const [had, has] = [spansOf(before).counted, spansOf(live.entries(path)).counted];
   return had.length > 0 && has.length > 0 && !had.some(holderOf(has));
 }
@@ -172,21 +172,21 @@ function holderOf(held: readonly Span[]): (span: Span) => boolean {
 const totalOf = ([actor, begin, total]: Span): string => `${actor} ${begin} ${total}`;
 
 /**
- * Returns the spans of a counter, and the additions that its reissues stand for. A member writes a reissue when its rules
- * refuse a reset: a chain of its own with the lost amount (src/core/replica/rules/correcting/counters.ts).
+ * Returns the spans of a counter, and the additions that its compensating values stand for. A member writes a compensating value when its rules
+ * refuse a reset: a chain of its own with the lost amount (src/core/replica/rules/compensation/counters.ts).
  */
 function additionsIn(counter: readonly Entry[], read: Read): Span[] {
   const { counted } = spansOf(counter);
   const ends = new Map(counted.map((span) => [totalOf(span), span[4]]));
   const originals = counted.flatMap(([actor, begin, total, from, to]): Span[] => {
     const side = (['plus', 'minus'] as const)[total];
-    const reissue = reissueIn(read, { actor, n: begin });
-    if (side === undefined || !reissue?.stretch) return [];
-    const { original, stretch } = reissue;
-    // A correction subtracts the part that an accepted, concurrent reset has removed from the original.
+    const compensatingValue = compensatingValueIn(read, { actor, n: begin });
+    if (side === undefined || !compensatingValue?.stretch) return [];
+    const { original, stretch } = compensatingValue;
+    // A compensating write subtracts the part that an accepted, concurrent reset has removed from the original.
     const subtracted = ends.get(totalOf([actor, begin, total + REFUSED_OFFSET, 0, 0])) ?? 0;
     const start = stretch.from[side] + Math.max(from, subtracted);
-    // The member may have made further additions in the reissue's chain.
+    // The member may have made further additions in the compensating value's chain.
     const end = Math.min(stretch.from[side] + to, stretch.to[side]);
     return [[original.actor, original.n, total, start, end]];
   });

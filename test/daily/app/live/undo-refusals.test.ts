@@ -380,7 +380,7 @@ describe.each(Object.keys(DEVICES) as Device[])('on %s', { timeout: 120_000 }, (
         proxy.mend();
         for (const _ of [1, 2]) await store.synced();
         expect(store.counter('n').get()).toBe(7 + change);
-        // No correction was written, which a rule could have refused.
+        // No compensating write was written, which a rule could have refused.
         expect(batchCount).toBe(validated.length);
       }
     },
@@ -497,7 +497,7 @@ describe.each(Object.keys(DEVICES) as Device[])('on %s', { timeout: 120_000 }, (
     async ({ turnMs, openDevice }) => {
       pageCount++;
       let isCapped = false;
-      // The rule would accept the subtraction, and refuse its correction.
+      // The rule would accept the subtraction, and refuse its compensating write.
       const validate: Rule = ({ type, newValue }) => type !== 'counter' || !isCapped || Number(newValue) < 7;
       const { member, proxy } = await openProxied({ key, validate, pace: QUICK, spaces: spacesOption() });
       if (device === 'a named space') await member.spaces.enable({ copies: 1 });
@@ -635,7 +635,7 @@ describe.each(Object.keys(DEVICES) as Device[])('on %s', { timeout: 120_000 }, (
   });
 });
 
-describe.each(['first', undefined])("another user's change back to %s is not taken for a correction", (old) => {
+describe.each(['first', undefined])("another user's change back to %s is not taken for a compensating write", (old) => {
   test.each(['a write', 'an undo'])('after %s', async (last) => {
     const { member, store, history, settle, offline } = await setUp('a leaf in Node');
     const [own, other] = [store.register('r'), member.register('r')];
@@ -834,7 +834,7 @@ test("somebody else's refused write leaves this user's steps as they are", async
   const other = await openLeaf(member.address, { token: tokenOf('bob') });
   await other.batch(() => [other.register('r').set('bad'), other.counter('n').reset(), other.set('s').clear()]);
   await until(() => other.register('r').get() === 1);
-  // The corrections arrive no later than this.
+  // The compensating writes arrive no later than this.
   await member.flag('corrected').enable();
   await until(() => store.has('corrected'));
   await settle();

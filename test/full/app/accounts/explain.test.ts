@@ -171,7 +171,7 @@ test('an insert is not repeated as an update of an orphan that only live values 
   await until(() => sourceOf(ann).isSettled && !sourceOf(ann).isLoading);
   expect(explained.get()).toMatchObject({ row: { state: 'hidden' }, canSaveAgain: true });
 
-  // The row is removed as by a correction. Live values wait for the end of the round, however busy the machine is.
+  // The row is removed as by a compensating write. Live values wait for the end of the round, however busy the machine is.
   const [real, fromMs] = [performance.now.bind(performance), performance.now()];
   vi.spyOn(performance, 'now').mockImplementation(() => fromMs + (real() - fromMs) / 20);
   later(() => vi.restoreAllMocks());

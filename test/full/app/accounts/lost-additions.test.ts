@@ -184,7 +184,7 @@ test('neither does one that arrives after a redo, or after several generations, 
   expect(member.left()).toBeUndefined();
 });
 
-// In about a third of the runs, the member still has corrections to send after the refusal. `synced` must wait for them.
+// In about a third of the runs, the member still has compensating writes to send after the refusal. `synced` must wait for them.
 test('a refused addition is not in the sum', { repeats: 7 }, async () => {
   const validate = ({ type, added }: ProposedWrite) => type !== 'stock' || added !== 50 || 'Too many.';
   const { member, start } = await openShop({ validate });

@@ -1,4 +1,4 @@
-/** What a trace makes of corrections whose tombstones are collected before the leaf sees them. */
+/** What a trace makes of compensating writes whose tombstones are collected before the leaf sees them. */
 import { expect, test } from 'vitest';
 import type { Actor } from '../../../../crdts/causality/dot.ts';
 import { fieldPrefix, typed } from '../../../../crdts/encoding/path.ts';
@@ -23,7 +23,7 @@ const reset = (actor: Actor, n: number, time = 1): Entry => ({
 });
 
 const COPY = chain(MEMBER, 1, 5);
-const CORRECTION = reset(MEMBER, 2, 0);
+const COMPENSATION = reset(MEMBER, 2, 0);
 
 /** Records the writes that lead through `states`. Returns a test of whether the last one can be undone. */
 function traceOf(type: 'counter' | 'register', states: Entry[][], refused: number[]): (entries: Entry[]) => boolean {
@@ -45,12 +45,12 @@ function traceOf(type: 'counter' | 'register', states: Entry[][], refused: numbe
 test("a counter's copy may go that the next reset has cancelled", () => {
   const own = [reset(LEAF, 3), chain(LEAF, 4, 3)];
   const canRevert = traceOf('counter', [[], [chain(LEAF, 1, 5)], [reset(LEAF, 2)], [reset(LEAF, 3)], own], [2]);
-  expect([[...own, COPY, CORRECTION], own, [reset(LEAF, 3)]].map(canRevert)).toEqual([true, true, false]);
+  expect([[...own, COPY, COMPENSATION], own, [reset(LEAF, 3)]].map(canRevert)).toEqual([true, true, false]);
 });
 
 test('the copy that a refused reset has left goes only by a reset of somebody else', () => {
   const canRevert = traceOf('counter', [[], [chain(LEAF, 1, 5)], [reset(LEAF, 2)]], [2]);
-  expect([[COPY, CORRECTION], [COPY], [{ ...chain(MEMBER, 9, 5), time: 2 }]].map(canRevert)).toEqual([
+  expect([[COPY, COMPENSATION], [COPY], [{ ...chain(MEMBER, 9, 5), time: 2 }]].map(canRevert)).toEqual([
     true,
     true,
     false,

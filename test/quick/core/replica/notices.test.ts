@@ -9,7 +9,7 @@ import { encodeValue, overwrite } from '../../../../crdts/types/register.ts';
 import { noticesOf, type RefusedBatch } from '../../../../src/core/cluster/notices.ts';
 import { refusedAt } from '../../../../src/core/replica/outcomes/notice-reading.ts';
 import { RefusalInbox } from '../../../../src/core/replica/outcomes/refusal-inbox.ts';
-import { NOTE_MS } from '../../../../src/core/replica/rules/correcting/correction-notes.ts';
+import { NOTE_MS } from '../../../../src/core/replica/rules/compensation/compensation-notes.ts';
 import { Notices } from '../../../../src/core/replica/rules/notifying/notices.ts';
 import { REFUSAL_STATE, REFUSED, refusalsIn, stateIn } from '../../../../src/core/replica/outcomes/stored-refusals.ts';
 import { findingsIn } from '../../../support/findings.ts';

@@ -74,7 +74,7 @@ describe('a device returns its confirmed state', () => {
     const cluster = new LostCluster();
     const ann = cluster.device('ann');
     cluster.backUp();
-    // The acknowledgement arrives, but the notice and the correction do not.
+    // The acknowledgement arrives, but the notice and the compensating write do not.
     cluster.world.tap = ({ to, message, bytes }) => (to === 'ann' && message?.type === 'records' ? null : bytes);
     ann.data.register('title').set(FORBIDDEN);
     cluster.world.settle();

@@ -38,7 +38,7 @@ import {
 } from '../../../cluster/notices.ts';
 import type { Link } from '../../../sync/link.ts';
 import { noticeAt, noticeIn, outlineOf, refusedAt } from '../../outcomes/notice-reading.ts';
-import { NOTE_MS, type Write } from '../correcting/correction-notes.ts';
+import { NOTE_MS, type Write } from '../compensation/compensation-notes.ts';
 import { reportedChanges, surplusOf, writeRecordNotice } from './record-notices.ts';
 import type { Features } from '../validation/features.ts';
 import { type Change, type Refusal, writesOf } from '../validation/rule.ts';
@@ -165,7 +165,7 @@ export class Notices {
 
   /**
    * Tells the leaf that it is not in sync until it has these events, and all earlier ones of their writers. A notice is
-   * written after its corrections, so the leaf waits for those too.
+   * written after its compensating writes, so the leaf waits for those too.
    */
   announce(link: Link, entries: readonly Dot[]): void {
     if (link.info?.keepsRefusals !== true) return;

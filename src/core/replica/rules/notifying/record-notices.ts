@@ -7,7 +7,7 @@ import { decodeValue, encodeValue, overwrite } from '../../../../../crdts/types/
 import type { Value } from '../../../../../crdts/encoding/value.ts';
 import { noticesOf, type RefusedRecord, type StoredNotice } from '../../../cluster/notices.ts';
 import { BATCH_NOTICES_MAX } from '../../outcomes/notice-reading.ts';
-import { NOTE_MS, type Write } from '../correcting/correction-notes.ts';
+import { NOTE_MS, type Write } from '../compensation/compensation-notes.ts';
 import type { Change, Refusal } from '../validation/rule.ts';
 
 /** The number of a leaf's notices, and the size above which one loses its value. */

@@ -1,8 +1,8 @@
 /**
  * Keeps a leaf from taking a refused addition for accepted, at a member that did not validate it.
  *
- * 1. Member A refuses Ann's addition to a counter. It writes a correction, and then a notice for Ann.
- * 2. A counter keeps the refused dot (../correcting/counters.ts). Member B receives that record, but not yet the
+ * 1. Member A refuses Ann's addition to a counter. It writes a compensating write, and then a notice for Ann.
+ * 2. A counter keeps the refused dot (../compensation/counters.ts). Member B receives that record, but not yet the
  *    notice.
  * 3. Ann's leaf connects to B. B's clock has her dot and there is no notice, so her write would count as saved.
  *
@@ -25,7 +25,7 @@ import type { Core } from '../../../sync/core.ts';
 import type { Link } from '../../../sync/link.ts';
 import { encodeClock } from '../../../sync/clocks/wire-clock.ts';
 import { isCounter } from '../validation/rule.ts';
-import { CORRECTION_TIME } from '../correcting/values.ts';
+import { COMPENSATION_TIME } from '../compensation/values.ts';
 
 const UNSETTLED: Key = 'h\0\0su';
 /** More leaves than this occur only in a member's first sync. */
@@ -49,15 +49,15 @@ export class Unsettled {
 
   /**
    * Runs `join`, which applies these records of another member. Marks as unsettled the additions that arrive together
-   * with a correction, if events of the correction's writer are still missing.
+   * with a compensating write, if events of the compensating write's writer are still missing.
    */
   around({ peer }: Link, records: readonly SentRecord[], join: () => void): void {
     const { engine, identity } = this.#core;
     const corrected = records.flatMap(({ path, entries, causalContext }) => {
       if (!isCounter(path) || !entries.some(({ kind }) => kind === TOMBSTONE)) return [];
       const added = entries.filter(({ actor, n }) => !engine.clock.has(actor, n));
-      const corrections = ofKind(added, TOMBSTONE).filter(({ time }) => time === CORRECTION_TIME);
-      return corrections.map(({ actor }) => ({ corrector: actor, dots: ofKind(added, 'live'), causalContext }));
+      const compensations = ofKind(added, TOMBSTONE).filter(({ time }) => time === COMPENSATION_TIME);
+      return compensations.map(({ actor }) => ({ corrector: actor, dots: ofKind(added, 'live'), causalContext }));
     });
     join();
     const changed = new Set<string>();

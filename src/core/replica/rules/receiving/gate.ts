@@ -1,6 +1,6 @@
 /**
  * Stands between one link's receiver and the engine. If the peer is a leaf whose writes must be validated, it joins or
- * reverts one batch after the other. For every peer, it reports joined records to the corrections.
+ * reverts one batch after the other. For every peer, it reports joined records to the compensating writes.
  *
  *     an upload (src/core/sync/upload/): whole batches, in order ─▶ batch-validator.ts
  *     pushes and rounds: records in any order ─▶ held-records.ts ─▶ batch-validator.ts
@@ -26,7 +26,7 @@ import { sendPostponed } from '../../../sync/upload/receive.ts';
 import { DEPENDS_ON_REFUSED } from '../validation/evaluator.ts';
 import { HeldRecords, type HeldRecordsParts } from './held-records.ts';
 import { either, BatchValidator } from '../validation/batch-validator.ts';
-import { isNote } from '../correcting/correction-notes.ts';
+import { isNote } from '../compensation/compensation-notes.ts';
 import { PreJoinStates } from './pre-join.ts';
 import type { Unsettled } from '../notifying/unsettled.ts';
 
@@ -205,17 +205,17 @@ export class LinkGate implements Gate {
     this.#held.acknowledge(number, isRefused);
   }
 
-  // ---------------------------------------------------------------- corrections
+  // ---------------------------------------------------------------- compensating writes
 
   /**
-   * Joins records without a validation result, as those of another member. If there are corrections, it applies to them the
-   * concurrent writes among these records (`Corrections.follow`).
+   * Joins records without a validation result, as those of another member. If there are compensating writes, it applies to them the
+   * concurrent writes among these records (`Compensations.follow`).
    */
   joinAll(records: readonly SentRecord[], apply: Apply, covered: DotSet): void {
-    const { corrections } = this.#parts;
+    const { compensations } = this.#parts;
     const notes = this.#link.rights === null ? records.filter(({ path }) => path[0] === SYSTEM && isNote(path)) : [];
     if (notes.length === 0 && !this.#parts.notes.mayExist) return apply(records);
-    // The notes come first, because they tell which of the other dots are reissues.
+    // The notes come first, because they tell which of the other dots are compensating values.
     if (notes.length > 0) apply(notes);
     const others = notes.length === 0 ? records : records.filter(({ path }) => !isNote(path));
     const arrivals = others.filter(({ path }) => path[0] !== SYSTEM).map((record) => ({ record }));
@@ -224,8 +224,8 @@ export class LinkGate implements Gate {
     );
     const preJoinStates = arrivals.map(stateOf);
     apply(others);
-    for (const preJoinState of preJoinStates) if (preJoinState !== null) corrections.follow(preJoinState);
-    corrections.noted(notes.map(({ path }) => path));
+    for (const preJoinState of preJoinStates) if (preJoinState !== null) compensations.follow(preJoinState);
+    compensations.noted(notes.map(({ path }) => path));
   }
 
   #isAlwaysValidated(records: readonly { readonly path: Path }[]): boolean {

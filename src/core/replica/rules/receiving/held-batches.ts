@@ -28,7 +28,7 @@ import { ID_SUFFIX } from '../../../../../crdts/rows/row-layout.ts';
 import { unitOf } from '../validation/delete-notes.ts';
 import { isCounter } from '../validation/rule.ts';
 import { isEditedMark, isRestored } from '../validation/undo-steps.ts';
-import { byDot } from '../correcting/values.ts';
+import { byDot } from '../compensation/values.ts';
 
 export interface RecordWithEvent {
   readonly record: SentRecord;

@@ -20,7 +20,7 @@
  * ⚑ refusal-removals: a leaf can remove a value without any event, by covering its dot or by leaving it out of an
  * `alive` list. That is validated as a delete.
  *
- * ⚑ refusal-once: a leaf pushes a write to all of its members, and would add up their reissues of a counter. So they
+ * ⚑ refusal-once: a leaf pushes a write to all of its members, and would add up their compensating values of a counter. So they
  * take turns to refuse a reset (refusal-turns.ts). An upload goes to one member.
  *
  * If the rules cannot validate a batch, the batches after it are postponed too (waiting-batches.ts). A take from a stock
@@ -158,7 +158,7 @@ export class HeldRecords {
     const { notes } = this.#parts;
     const message = { number, bytes, heldCount: 0, isRefused: false };
     // The leaf's clock may grow while the records are held. The join needs it as it is now, in two parts: `ahead` is
-    // what this member lacks, and `covered` is what the leaf has seen of each stored record and of its reissues'
+    // what this member lacks, and `covered` is what the leaf has seen of each stored record and of its compensating values'
     // originals.
     const ahead = peer.ahead.clone();
     const wide = WideContext.of(records, ahead, engine.clock);
@@ -364,11 +364,11 @@ export class HeldRecords {
    * ⚑ refusal-whole: keeps this member from accepting the rest of a batch that another member has refused.
    *
    * 1. Ann sets a price and a title in one batch. Member A refuses it because of the price, and corrects both.
-   * 2. Her leaf has received only the correction of the price when it syncs with this member. It sends that correction
-   *    and her title. Her event for the price is missing, because the correction has replaced it.
+   * 2. Her leaf has received only the compensating write of the price when it syncs with this member. It sends that compensating write
+   *    and her title. Her event for the price is missing, because the compensating write has replaced it.
    * 3. The rules would allow the title on its own.
    *
-   * So if a held record may be a correction, each batch that borders on a missing event waits until A's events have
+   * So if a held record may be a compensating write, each batch that borders on a missing event waits until A's events have
    * arrived (missing-events.ts). This advances that wait, and returns a test for the batches that must be postponed.
    */
   #waitForRefusalsElsewhere(isAllSent: boolean): (batch: readonly Held[]) => boolean {
@@ -376,11 +376,11 @@ export class HeldRecords {
     const outstanding = this.#outstandingEvents();
     // Once all is sent, the leaf's node record has arrived. An actor that is still unknown is then another node's.
     const missing = isAllSent ? (this.#link.rights?.ownOf(outstanding) ?? outstanding) : outstanding;
-    const isCorrection = ({ record: { path, entries } }: Held): boolean => {
+    const isCompensation = ({ record: { path, entries } }: Held): boolean => {
       const added = entries.filter(({ kind, actor, n }) => kind !== 'omitted' && !engine.clock.has(actor, n));
-      return this.#validator.mayBeCorrection({ before: engine.read(path).entries, added });
+      return this.#validator.mayBeCompensation({ before: engine.read(path).entries, added });
     };
-    if (missing.isEmpty || !this.#held.some(isCorrection)) return () => false;
+    if (missing.isEmpty || !this.#held.some(isCompensation)) return () => false;
     const step = this.#validator.missingEvents.advance([], this.#link.peer.ahead);
     if (step !== 'postpone') return () => false;
     return (batch) => bordersOn(missing, batch);
@@ -422,11 +422,11 @@ export class HeldRecords {
 
   /**
    * ⚑ refusal-covers: call before a batch is reverted. Adds to its records' causal context the leaf's events that this
-   * member has not received, so that the corrections replace those too.
+   * member has not received, so that the compensating writes replace those too.
    *
    * 1. Ann writes "b" as event 1, and member A accepts it. She then overwrites it with "c" as event 2.
    * 2. Her round to this member skips event 1, and sends only "c". This member refuses that, and corrects it at once.
-   * 3. If the correction did not cover event 1, A would keep "b" beside it.
+   * 3. If the compensating write did not cover event 1, A would keep "b" beside it.
    * 4. The round completes, and adds event 1 to this member's clock. The members would differ with equal clocks.
    *
    * Returns false if the leaf's budget cannot pay for the copy of that context now.
@@ -455,11 +455,11 @@ export class HeldRecords {
    * - An allowed delete is not applied here. ⚑ dead-last: the round may still fail, so it removes the dots itself.
    * - A refused delete is reverted. Without `isOwn`, other nodes made it, so the leaf gets no notice.
    * - While the leaf awaits authors, the delete may be theirs. It is then declined instead of refused, and its dots are
-   *   taken out of `dead` (../correcting/declines.ts).
+   *   taken out of `dead` (../compensation/declines.ts).
    */
   validateRemovals(dead: Clock, isOwn: boolean): boolean {
     const { engine } = this.#core;
-    const { corrections, notes, runner } = this.#parts;
+    const { compensations, notes, runner } = this.#parts;
     this.#validator.declines.spareReplaced(dead);
     const paths = new Set<Path>();
     for (const rest = dead.clone(); !rest.isEmpty; )
@@ -473,7 +473,7 @@ export class HeldRecords {
     const wasRefusedBlindly = notes.blindRefusalsOf(this.#link.info?.node ?? '');
     const reasonAgainst = (ofKey: readonly Path[]): string | undefined => {
       // 1. A restore has lost Cat's title "a". Bob's leaf has it, and overwrites it.
-      // 2. The member refuses that *blindly*: it lacks "a", so it cannot reissue it.
+      // 2. The member refuses that *blindly*: it lacks "a", so it cannot write it again.
       // 3. Cat's leaf returns and sends "a". Bob's leaf covers that dot and lacks it, so his round counts it as dead.
       // 4. Bob has deleted nothing. So the removal is not allowed, even if he may delete titles.
       if (ofKey.some(wasRefusedBlindly)) return DEPENDS_ON_REFUSED;
@@ -486,7 +486,7 @@ export class HeldRecords {
       );
       if (result === null) return false;
       if (this.#scheduleResult(result) === 'postpone') return false;
-      if (result.refusal === null) corrections.preventRevivals(result.revivals);
+      if (result.refusal === null) compensations.preventRevivals(result.revivals);
       else if (this.#link.awaitsAuthors) this.#validator.declines.declineRemovals(ofKey, dead);
       else this.#validator.carryOut({ ...result, refusal: { ...result.refusal, isForeign: !isOwn } });
     }

@@ -1,6 +1,6 @@
 /**
- * Notes what a member knows about a record just before it joins it. The corrections need that afterwards, to tell
- * whether the sender had replaced the original of a reissue (values.ts).
+ * Notes what a member knows about a record just before it joins it. The compensating writes need that afterwards, to tell
+ * whether the sender had replaced the original of a compensating value (values.ts).
  */
 import { type Clock, clockOf, type DotSet } from '../../../../../crdts/causality/clock.ts';
 import type { Dot } from '../../../../../crdts/causality/dot.ts';
@@ -9,7 +9,7 @@ import { ID_SUFFIX } from '../../../../../crdts/rows/row-layout.ts';
 import type { Core } from '../../../sync/core.ts';
 import type { Link } from '../../../sync/link.ts';
 import { unitOf } from '../validation/delete-notes.ts';
-import type { PreJoinState } from '../correcting/values.ts';
+import type { PreJoinState } from '../compensation/values.ts';
 
 export class PreJoinStates {
   readonly #core: Core;
@@ -40,7 +40,7 @@ export class PreJoinStates {
    * may be deleted, because their fields need that even after the id was joined.
    *
    * Returns a function to call just before each record's join. That returns null if the record brings nothing that
-   * could affect a correction.
+   * could affect a compensating write.
    */
   among<Each extends { readonly record: SentRecord }>(
     all: readonly Each[],
@@ -84,8 +84,8 @@ export class PreJoinStates {
   /**
    * Estimates whether the leaf had seen `original` when it wrote an overwrite. Its current clock does not tell:
    *
-   * 1. Bob, offline, writes the title "b". Cat writes "a", which is reissued after somebody's refused write.
-   * 2. Bob reconnects, and receives the reissue before he sends "b". His clock now has the original.
+   * 1. Bob, offline, writes the title "b". Cat writes "a", which is written again after somebody's refused write.
+   * 2. Bob reconnects, and receives the compensating value before he sends "b". His clock now has the original.
    * 3. But when the link opened, he had written "b" and lacked the original. So the two values are concurrent.
    *
    * In all other cases the leaf's own event is taken to have seen the original. An error only adds or drops the losing

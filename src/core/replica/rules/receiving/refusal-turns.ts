@@ -1,7 +1,7 @@
 /**
  * Makes a leaf's members take turns to refuse the reset of a counter (held-records.ts).
  *
- * A leaf resets a counter of 7, and pushes the reset to members A and B. If both refused it, each would reissue the 7,
+ * A leaf resets a counter of 7, and pushes the reset to members A and B. If both refused it, each would write the 7 again,
  * and the leaf would read 14. So the members go in the order of their ids: A refuses at once, and B waits. Once A has
  * answered, the leaf has events that B lacks, and B waits for those events (missing-events.ts).
  */

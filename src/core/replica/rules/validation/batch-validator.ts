@@ -5,7 +5,7 @@
  *
  * The caller takes these steps in order. Each step but the last may postpone the batch.
  *
- * ⚑ refusal-waits: a correction can restore only what this member has. So while the leaf has events of others that are
+ * ⚑ refusal-waits: a compensating write can restore only what this member has. So while the leaf has events of others that are
  * missing here, a batch that is not allowed is *postponed*: its message is refused, and the leaf sends it again later.
  * This also keeps a write that the leaf only forwards from being refused in its name. See missing-events.ts.
  *
@@ -21,23 +21,23 @@ import type { Grant } from '../../../cluster/grants.ts';
 import type { Core } from '../../../sync/core.ts';
 import type { Link } from '../../../sync/link.ts';
 import type { ReceiveHooks } from '../../../sync/receiver.ts';
-import type { Corrections } from '../correcting/corrections.ts';
-import { Declines } from '../correcting/declines.ts';
+import type { Compensations } from '../compensation/compensations.ts';
+import { Declines } from '../compensation/declines.ts';
 import type { Digests } from './digests.ts';
 import type { Evaluator } from './evaluator.ts';
 import type { Features } from './features.ts';
 import { lacksCause, partsOf } from './forwarded.ts';
-import { addRepeatedRemovals } from '../correcting/late-removals.ts';
+import { addRepeatedRemovals } from '../compensation/late-removals.ts';
 import { namesFutureAdditions, resetsFutureAdditions, UNKNOWN_ADDITIONS } from './counter-tombstones.ts';
 import { MissingEvents, type MissingEventsParts, type NextStep } from './missing-events.ts';
-import type { Notes } from '../correcting/correction-notes.ts';
+import type { Notes } from '../compensation/compensation-notes.ts';
 import type { Notices } from '../notifying/notices.ts';
 import type { PreJoinStates } from '../receiving/pre-join.ts';
 import { awaitsIndex, READS_MAX } from './reader.ts';
 import type { Change, Refusal } from './rule.ts';
 import type { RuleRunner } from './rule-runner.ts';
 import type { Restores } from './restores.ts';
-import { CORRECTION_TIME, except } from '../correcting/values.ts';
+import { COMPENSATION_TIME, except } from '../compensation/values.ts';
 import { restoresRow, undoStepsOf } from './undo-steps.ts';
 import type { Arrival, ValidationResult } from './result.ts';
 
@@ -62,7 +62,7 @@ type Scope = 'each part' | 'net effect' | 'undo steps';
 export interface BatchValidatorParts extends MissingEventsParts {
   readonly evaluator: Evaluator;
   readonly runner: RuleRunner;
-  readonly corrections: Corrections;
+  readonly compensations: Compensations;
   readonly notes: Pick<Notes, 'mayExist' | 'originalOf' | 'refuseBlindly' | 'blindRefusalsOf'>;
   readonly notices: Pick<Notices, 'hasRoom'>;
   readonly restores: Pick<Restores, 'accepting' | 'uncoveredBy'> | null;
@@ -83,8 +83,8 @@ export class BatchValidator {
   readonly #link: Link;
   readonly #evaluator: Evaluator;
   readonly #runner: RuleRunner;
-  readonly #corrections: Corrections;
-  /** Captures records before a join, so that corrections can follow what the join removes. */
+  readonly #compensations: Compensations;
+  /** Captures records before a join, so that compensating writes can follow what the join removes. */
   readonly #preJoinStates: PreJoinStates;
   /** Whether the wait for missing events had timed out when the last validation result was scheduled. */
   #hasWaitTimedOut = false;
@@ -95,7 +95,7 @@ export class BatchValidator {
     this.#link = parts.link;
     this.#evaluator = parts.evaluator;
     this.#runner = parts.runner;
-    this.#corrections = parts.corrections;
+    this.#compensations = parts.compensations;
     this.#preJoinStates = preJoinStates;
     this.missingEvents = new MissingEvents(parts);
     this.declines = new Declines(parts.core, parts.link);
@@ -126,7 +126,7 @@ export class BatchValidator {
     const { batch, changes } = this.#previewJoin(all);
     const records = batch.map(({ record }) => record);
     addRepeatedRemovals(this.#core, this.#link.info?.node ?? '', records, changes);
-    const changed = this.#withReissues([...changes.values()], batch);
+    const changed = this.#withCompensatingValues([...changes.values()], batch);
     const readsBefore = this.#runner.chargedReadCount;
     try {
       const refusal = this.#runChecks(changed, batch, reason, scope);
@@ -171,8 +171,8 @@ export class BatchValidator {
    */
   scheduleResult({ changed, refusal, revivals }: ValidationResult, lacking: Clock): NextStep {
     const isUnclear = (change: Change): boolean =>
-      this.mayBeCorrection(change) || this.#runner.isDiscarded(change) || (!lacking.isEmpty && lacksCause(change));
-    // Missing events can matter to an allowed batch too. It may be a correction without its note, or have a part that a
+      this.mayBeCompensation(change) || this.#runner.isDiscarded(change) || (!lacking.isEmpty && lacksCause(change));
+    // Missing events can matter to an allowed batch too. It may be a compensating write without its note, or have a part that a
     // rule has discarded but might allow after those events, or lack the reset whose effect it shows. If it revives
     // expired values, the leaf may know of an extended deadline, by which they have not expired.
     const mayWait =
@@ -185,12 +185,12 @@ export class BatchValidator {
   }
 
   /**
-   * Returns the validation result to carry out. A refused batch that may carry a lost correction is accepted if its net effect is
+   * Returns the validation result to carry out. A refused batch that may carry a lost compensating write is accepted if its net effect is
    * allowed, and an undo if its steps are. If a refusal would undo writes of other leaves, this declines those, and validates
    * the rest again. `reason` is as for `computeResult`. Returns null if the batch is postponed.
    */
   spareOthers(result: ValidationResult, reason?: string): ValidationResult | null {
-    if (reason === undefined && this.#mayCarryLostCorrection(result)) {
+    if (reason === undefined && this.#mayCarryLostCompensation(result)) {
       const net = this.computeResult(result.all, undefined, 'net effect');
       if (net === null || net.refusal === null) return net;
     }
@@ -216,15 +216,15 @@ export class BatchValidator {
   /**
    * Whether a refused batch has several parts, and the events that it forwards are lost and may all be of members.
    *
-   * 1. Bob adds 7 to a counter. His reset of it is refused, and the member reissues the 7.
+   * 1. Bob adds 7 to a counter. His reset of it is refused, and the member writes the 7 again.
    * 2. The cluster is restored from a backup that has none of this.
-   * 3. Bob's leaf has the 7 only in the reissue, and sends that beside his reset.
+   * 3. Bob's leaf has the 7 only in the compensating value, and sends that beside his reset.
    * 4. Refusing the reset again would revert the whole record, and lose the 7.
    *
    * Together the parts only add 7, and Bob gains nothing by forging that: he could add 7 himself. So the rules are
-   * asked about this net effect. Nothing tells a reissue from a member's ordinary write, so such a write counts too.
+   * asked about this net effect. Nothing tells a compensating value from a member's ordinary write, so such a write counts too.
    */
-  #mayCarryLostCorrection({ changed, refusal }: ValidationResult): boolean {
+  #mayCarryLostCompensation({ changed, refusal }: ValidationResult): boolean {
     if (refusal === null || !this.missingEvents.areLost) return false;
     const { identity } = this.#core;
     const { info, awaitsAuthors } = this.#link;
@@ -246,15 +246,15 @@ export class BatchValidator {
       const kept = changed.filter((change) => !this.#runner.isDiscarded(change));
       restores?.accepting(kept, this.#token);
       features.accepting(kept);
-      this.#corrections.preventRevivals(revivals);
+      this.#compensations.preventRevivals(revivals);
       const stateOf = notes.mayExist ? this.#preJoinStates.among(batch, coverageOf) : null;
       for (const arrival of batch) {
         const preJoinState = stateOf?.(arrival) ?? null;
         engine.receive([arrival.record], coverageOf(arrival), arrival.ahead, arrival.wide);
-        if (preJoinState !== null) this.#corrections.follow(preJoinState);
+        if (preJoinState !== null) this.#compensations.follow(preJoinState);
       }
       if (kept.length < changed.length)
-        this.#corrections.discard(changed.filter((change) => this.#runner.isDiscarded(change)));
+        this.#compensations.discard(changed.filter((change) => this.#runner.isDiscarded(change)));
     }
     // A value that arrives may be covered here already, because a write that replaced it came first. The join ignores
     // it. But the leaf counts every dot of an acknowledged message as held here, so it must enter the clock.
@@ -272,7 +272,7 @@ export class BatchValidator {
 
   #revert(changes: readonly Change[], refusal: Refusal): void {
     const link = this.#link;
-    this.#corrections.revert(changes, refusal, link);
+    this.#compensations.revert(changes, refusal, link);
     if (!link.awaitsAuthors || !this.missingEvents.areLost) return;
     // The leaf will lack a lost value that it has overwritten. Its full rounds must not delete that (held-records.ts).
     const paths = changes.map(({ path }) => path);
@@ -345,30 +345,30 @@ export class BatchValidator {
   }
 
   /**
-   * Takes out of each change's `after` the reissues that `Corrections.follow` would remove (../correcting/values.ts).
+   * Takes out of each change's `after` the compensating values that `Compensations.follow` would remove (../compensation/values.ts).
    *
-   * 1. The title "a" was reissued. Bob, offline, has deleted the original.
-   * 2. The join alone would leave the reissue, so the rules would not see that the title goes.
-   * 3. With this they validate the delete. If they refuse it, the value is reissued once more.
+   * 1. The title "a" was written again. Bob, offline, has deleted the original.
+   * 2. The join alone would leave the compensating value, so the rules would not see that the title goes.
+   * 3. With this they validate the delete. If they refuse it, the value is written once more.
    */
-  #withReissues(changes: Change[], batch: readonly Arrival[]): Change[] {
+  #withCompensatingValues(changes: Change[], batch: readonly Arrival[]): Change[] {
     if (!this.#parts.notes.mayExist) return changes;
     const stateOf = this.#preJoinStates.among(batch, coverageOf);
     const preJoinStates = new Map(batch.map((arrival) => [arrival.record.path, stateOf(arrival)]));
     return changes.map((change) => {
       const preJoinState = preJoinStates.get(change.path);
-      return preJoinState ? this.#corrections.followed(change, preJoinState) : change;
+      return preJoinState ? this.#compensations.followed(change, preJoinState) : change;
     });
   }
 
   /**
-   * Whether the change may be another member's correction: it has another node's event that is not later than what the
-   * record holds. A leaf forwards a correction without its note, so it is better to wait until that member delivers
+   * Whether the change may be another member's compensating write: it has another node's event that is not later than what the
+   * record holds. A leaf forwards a compensating write without its note, so it is better to wait until that member delivers
    * both.
    */
-  mayBeCorrection({ before, added }: Pick<Change, 'before' | 'added'>): boolean {
+  mayBeCompensation({ before, added }: Pick<Change, 'before' | 'added'>): boolean {
     const { identity } = this.#core;
-    const latest = before.reduce((most, { time }) => Math.max(most, time), CORRECTION_TIME);
+    const latest = before.reduce((most, { time }) => Math.max(most, time), COMPENSATION_TIME);
     return added.some(({ actor, time }) => identity.nodeOf(actor) !== this.#link.info?.node && time <= latest);
   }
 }

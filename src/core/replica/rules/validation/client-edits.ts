@@ -1,7 +1,7 @@
 /**
  * Validates the edits that a member is about to apply for an HTTP or Redis client.
  *
- * A leaf's batch is already written when it is validated, so a refusal needs corrections. A client's edits are not. This
+ * A leaf's batch is already written when it is validated, so a refusal needs compensating writes. A client's edits are not. This
  * file computes the changes that they would make, and throws if the evaluator (evaluator.ts) refuses those.
  */
 import type { Actor } from '../../../../../crdts/causality/dot.ts';

@@ -14,7 +14,7 @@ import { endOfName, endOfPrefix, type Path, SYSTEM } from '../../../../../crdts/
 import { type Entry, liveEntries, ofKind, type StoredRecord } from '../../../../../crdts/records/record.ts';
 import { decodeValue, removeRecord, setRegister } from '../../../../../crdts/types/register.ts';
 import { type Digest, DIGEST_BYTES, type Digests } from './digests.ts';
-import type { Write } from '../correcting/correction-notes.ts';
+import type { Write } from '../compensation/compensation-notes.ts';
 
 /** Inside `MOVE_NOTES` (replica/data/expiry.ts), so that members of earlier releases also remove the expired ones. */
 export const DELETE_NOTES: Path = `${SYSTEM}vd`;

@@ -12,7 +12,7 @@
  *
  * An editor names a later timestamp to pass the chunks of another that it does not hold (src/app/documents/keeper-chain.ts).
  *
- * A batch with a root marker holds a whole document, and passes. The barriers of a leaf are one note (correction-notes.ts), so all
+ * A batch with a root marker holds a whole document, and passes. The barriers of a leaf are one note (compensation-notes.ts), so all
  * members have them.
  */
 import { fromByteString } from '../../../../../crdts/encoding/bytes.ts';
@@ -22,10 +22,10 @@ import { parsePath, type Path, SYSTEM } from '../../../../../crdts/encoding/path
 import { type Entry, ofKind } from '../../../../../crdts/records/record.ts';
 import { registerConflicts, setRegister } from '../../../../../crdts/types/register.ts';
 import type { Core } from '../../../sync/core.ts';
-import { NOTE_MS, type Write } from '../correcting/correction-notes.ts';
+import { NOTE_MS, type Write } from '../compensation/compensation-notes.ts';
 import type { Change, Refusal } from './rule.ts';
 
-/** Followed by the leaf's node id. It lies among the notes about reissues, whose names are hexadecimal. */
+/** Followed by the leaf's node id. It lies among the notes about compensating values, whose names are hexadecimal. */
 const BARRIERS: Path = `${SYSTEM}e~`;
 /** Barriers for one leaf. Beyond it, the oldest applies to all of the leaf's documents. */
 const BARRIERS_MAX = 100;

@@ -16,9 +16,9 @@ import type { HearsayError } from '../../../../../crdts/errors/error.ts';
 import type { Grant } from '../../../cluster/grants.ts';
 import { bytesOf } from '../../../inspect/record-bytes.ts';
 import type { Core } from '../../../sync/core.ts';
-import type { CounterCorrections } from '../correcting/counters.ts';
+import type { CounterCompensations } from '../compensation/counters.ts';
 import type { DocumentBarriers } from './document-barriers.ts';
-import type { Notes } from '../correcting/correction-notes.ts';
+import type { Notes } from '../compensation/compensation-notes.ts';
 import type { Usage } from './quota.ts';
 import type { Features } from './features.ts';
 import { type Change, type Refusal, writesOf } from './rule.ts';
@@ -33,7 +33,7 @@ export interface EvaluatorParts {
   readonly runner: RuleRunner;
   /** With `counters`, they tell which additions were refused. */
   readonly notes: Notes;
-  readonly counters: CounterCorrections;
+  readonly counters: CounterCompensations;
   readonly barriers: DocumentBarriers;
   /** The bytes that count against quotas. */
   readonly usage: Usage;
@@ -94,7 +94,7 @@ export class Evaluator {
    * Refuses the undo of a refused addition to a counter.
    *
    * 1. A counter is at 10. Ann adds 500, and undoes that before she hears of a validation result.
-   * 2. The member refuses the addition, and its correction subtracts 500.
+   * 2. The member refuses the addition, and its compensating write subtracts 500.
    * 3. If it accepted the undo, the counter would be at −490.
    *
    * An upload marks such an undo as dependent (src/core/sync/upload/dependencies.ts). A leaf that sends records instead

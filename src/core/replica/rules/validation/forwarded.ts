@@ -11,7 +11,7 @@
  *
  * The records are still joined or reverted whole. All parts are validated with the sender's token, each after the earlier
  * ones, so forged events achieve no more than several batches would. The lost events of members are an exception
- * (`#mayCarryLostCorrection` in batch-validator.ts).
+ * (`#mayCarryLostCompensation` in batch-validator.ts).
  */
 import type { Actor } from '../../../../../crdts/causality/dot.ts';
 import { type Entry, ofKind, TOMBSTONE } from '../../../../../crdts/records/record.ts';
@@ -19,7 +19,7 @@ import { isEntered } from '../../../../../crdts/causality/timestamp.ts';
 import { chainBegin, readMark } from '../../../../../crdts/types/counter.ts';
 import { isUndoTombstone } from '../../../../../crdts/types/counter-undo.ts';
 import { type Change, isCounter } from './rule.ts';
-import { byDot, CORRECTION_TIME, except } from '../correcting/values.ts';
+import { byDot, COMPENSATION_TIME, except } from '../compensation/values.ts';
 
 /** Each part reads its records again. Beyond this many forwarded batches, the oldest are one part. */
 const FORWARDED_MAX = 16;
@@ -60,16 +60,16 @@ const timeOf = (events: readonly Entry[]): number =>
 
 /**
  * Groups forwarded events into batches, by actor and timestamp. Two kinds of event lack the timestamp of a batch. A
- * default or restored value joins its actor's previous event. The correction of a counter joins the addition that it
+ * default or restored value joins its actor's previous event. The compensating write of a counter joins the addition that it
  * cancels, so that the rules do not see the refused amount.
  */
 function batchesOf(events: Entry[]): Part[] {
-  const isCorrection = ({ kind, time }: Entry): boolean => kind === TOMBSTONE && time === CORRECTION_TIME;
+  const isCompensation = ({ kind, time }: Entry): boolean => kind === TOMBSTONE && time === COMPENSATION_TIME;
   const parts: Part[] = [];
   const latest = new Map<Actor | undefined, Part>();
-  for (const event of events.sort((a, b) => Number(isCorrection(a)) - Number(isCorrection(b)) || byDot(a, b))) {
-    const hasTime = isEntered(event) && !isCorrection(event);
-    let part = latest.get(isCorrection(event) ? readMark(event.body)[0]?.actor : event.actor);
+  for (const event of events.sort((a, b) => Number(isCompensation(a)) - Number(isCompensation(b)) || byDot(a, b))) {
+    const hasTime = isEntered(event) && !isCompensation(event);
+    let part = latest.get(isCompensation(event) ? readMark(event.body)[0]?.actor : event.actor);
     if (part === undefined || (hasTime && part.time !== event.time)) {
       parts.push((part = { time: hasTime ? event.time : LAST, events: [] }));
       latest.set(event.actor, part);
@@ -116,7 +116,7 @@ export const chainNameOf = (entry: Entry): string => entry.actor + chainBegin(en
 
 const isReset = (entry: Entry): boolean => entry.kind === TOMBSTONE && !isUndoTombstone(entry);
 
-/** Whether the change removes a chain of a counter. Its correction would include a reissue of that chain. */
+/** Whether the change removes a chain of a counter. Its compensating write would include a compensating value of that chain. */
 export function endsChain({ path, before, after }: Change): boolean {
   if (!isCounter(path)) return false;
   const kept = new Set(ofKind(after, 'live').map(chainNameOf));

@@ -3,7 +3,7 @@
  *
  * 1. Ann writes the title "a" through member A, and Bob's leaf receives it.
  * 2. Bob overwrites it, and sends that write to member B, which does not have "a" yet. The rules refuse it.
- * 3. If B reverted it now, B could not reissue "a". Bob's leaf has dropped that dot, and would never get it back.
+ * 3. If B reverted it now, B could not write "a" again. Bob's leaf has dropped that dot, and would never get it back.
  * 4. So B postpones the validation result until Ann's event has arrived.
  *
  * The event may never arrive: after a restore from a backup, all members may have lost it. So B asks the other members
@@ -111,7 +111,7 @@ export class MissingEvents {
    * Call after carrying out a validation result for which `advance` has just returned 'timed out'. Keeps the awaited events that
    * came with that batch from restarting the timeout.
    *
-   * 1. After a restore, Bob's leaf resends 30 lost corrections, each in its own batch. All 30 are awaited events.
+   * 1. After a restore, Bob's leaf resends 30 lost compensating writes, each in its own batch. All 30 are awaited events.
    * 2. The wait times out, and the first batch is carried out. One awaited event has now arrived.
    * 3. That is no sign that another device is sending. If it counted, each of the other 29 would wait for a timeout of
    *    its own.

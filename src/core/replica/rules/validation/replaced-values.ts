@@ -27,7 +27,7 @@ import type { Key } from '../../../../../crdts/ordered/store.ts';
 import { unitOf } from './delete-notes.ts';
 import { type Digest, DIGEST_BYTES, type Digests } from './digests.ts';
 import { isCounter } from './rule.ts';
-import { except } from '../correcting/values.ts';
+import { except } from '../compensation/values.ts';
 
 /** Followed by two bytes and the table's suffix, so each table has 65,536 slots of 32 bytes. */
 const SLOTS: Key = 'h\0\0y';

@@ -38,7 +38,7 @@ import type { RecordSource, SpaceReader, PathEntries } from './reader.ts';
 import { incarnationOf, ReplacedValues } from './replaced-values.ts';
 import { type Change, isCounter, type Restore, type RestoreOf } from './rule.ts';
 import type { IsUncovered } from './undo-steps.ts';
-import { except } from '../correcting/values.ts';
+import { except } from '../compensation/values.ts';
 
 /** A unit with more records or values gets no note. A note then stays below the limit for a value. */
 const VALUES_MAX = 10_000;

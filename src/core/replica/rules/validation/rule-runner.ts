@@ -1,7 +1,7 @@
 /**
  * Runs the app's write rules on one batch, for evaluator.ts. rule.ts defines what a rule is given and may answer.
  *
- *     check ─▶ #runOnce ─┬─▶ #withEffectOnReissues, #viewOf    what the rules see of each record
+ *     check ─▶ #runOnce ─┬─▶ #withEffectOnCompensatingValues, #viewOf    what the rules see of each record
  *                        ├─▶ #propose                          the `ProposedBatch`, with its reader
  *                        └─▶ #firstRefusal                     asks the questions of `questionsOf` in turn
  *
@@ -17,8 +17,8 @@ import { unlessCorrupt } from '../../../../../crdts/errors/corruption.ts';
 import { type Entry, ofKind } from '../../../../../crdts/records/record.ts';
 import type { Grant } from '../../../cluster/grants.ts';
 import type { Core } from '../../../sync/core.ts';
-import type { CounterCorrections } from '../correcting/counters.ts';
-import type { Notes } from '../correcting/correction-notes.ts';
+import type { CounterCompensations } from '../compensation/counters.ts';
+import type { Notes } from '../compensation/compensation-notes.ts';
 import type { BatchView, Features } from './features.ts';
 import {
   indexNotReady,
@@ -56,10 +56,10 @@ const FAILED = 'A write rule failed. The log of the member has the error.';
 export interface RuleRunnerParts {
   readonly core: Core;
   readonly wallMs: () => number;
-  /** Tells which values are *reissues*: those that a member wrote again after it refused the write that had replaced them. */
+  /** Tells which values are *compensating values*: those that a member wrote again after it refused the write that had replaced them. */
   readonly notes: Notes;
-  /** Tells what a reset of a counter does to such reissues. */
-  readonly counters: CounterCorrections;
+  /** Tells what a reset of a counter does to such compensating values. */
+  readonly counters: CounterCompensations;
   /** Null unless a rule has `needsRestores`. */
   readonly restores: Restores | null;
   readonly features: Features;
@@ -145,7 +145,7 @@ export class RuleRunner {
 
   #runOnce(submitted: readonly Change[], context: ValidationContext, mayDiscard: boolean): Refusal | null {
     if (!submitted.some(this.needsValidation)) return null;
-    const settled = this.#withEffectOnReissues(submitted);
+    const settled = this.#withEffectOnCompensatingValues(submitted);
     const view = this.#viewOf(context.whole, context.nowMs);
     const changes = view?.forRules(settled) ?? settled;
     // The view may have left out all changes that need validating.
@@ -164,15 +164,15 @@ export class RuleRunner {
   }
 
   /**
-   * Adds to each reset of a counter what the member will do after joining it (correcting/counters.ts):
+   * Adds to each reset of a counter what the member will do after joining it (compensation/counters.ts):
    *
    * 1. Ann adds 5 to a counter.
-   * 2. Bob resets it, and is refused. The member reissues the 5 as an addition of its own.
-   * 3. Cat has seen only Ann's addition, and resets the counter. Her reset does not name the reissue.
+   * 2. Bob resets it, and is refused. The member writes the 5 again, as an addition of its own.
+   * 3. Cat has seen only Ann's addition, and resets the counter. Her reset does not name the compensating value.
    * 4. So the join alone leaves 5, and the rules would allow what looks like no change.
-   * 5. But the member then applies her reset to the reissue too. The rules must see that result, which is no amount.
+   * 5. But the member then applies her reset to the compensating value too. The rules must see that result, which is no amount.
    */
-  #withEffectOnReissues(changes: readonly Change[]): Change[] {
+  #withEffectOnCompensatingValues(changes: readonly Change[]): Change[] {
     const { notes, counters } = this.#parts;
     return changes.map((each) => (notes.mayExist && isCounter(each.path) ? counters.settled(each) : each));
   }
@@ -227,10 +227,10 @@ export class RuleRunner {
   }
 
   /**
-   * Returns the id of the node that wrote the value. A reissue counts as its original:
+   * Returns the id of the node that wrote the value. A compensating value counts as its original:
    *
    * 1. Ann's leaf writes a value.
-   * 2. Bob overwrites it, and is refused. The member reissues the value under a dot of its own.
+   * 2. Bob overwrites it, and is refused. The member writes the value again, under a dot of its own.
    * 3. Ann undoes her write. A rule that lets her remove only her own values must still allow that.
    */
   #writerOf(entry: Entry): string | null {

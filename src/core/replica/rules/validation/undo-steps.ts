@@ -30,7 +30,7 @@ import { EDITED_SUFFIX, ID_SUFFIX } from '../../../../../crdts/rows/row-layout.t
 import { unitOf } from './delete-notes.ts';
 import { type Digests, unlessDamaged } from './digests.ts';
 import type { Change } from './rule.ts';
-import { except } from '../correcting/values.ts';
+import { except } from '../compensation/values.ts';
 
 export type Step = readonly Change[];
 

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { setRegister } from '../../../../../crdts/types/register.ts';
 import { type DeleteNote, DeleteNotes } from '../../../../../src/core/replica/rules/validation/delete-notes.ts';
 import { Digests } from '../../../../../src/core/replica/rules/validation/digests.ts';
-import type { Write } from '../../../../../src/core/replica/rules/correcting/correction-notes.ts';
+import type { Write } from '../../../../../src/core/replica/rules/compensation/compensation-notes.ts';
 import { sha256 } from '../../../../../src/platform/system/hash.ts';
 import { engineOf, RuledCluster } from '../../../../support/rules/simulate.ts';
 

@@ -365,7 +365,7 @@ describe.each([1, 3])('random writes, and any order of reconnecting to a cluster
 describe.each<[string, (data: WireNode['data']) => unknown]>([
   ['a reset', (data) => data.counter('ann/a#').reset()],
   ['a subtraction', (data) => data.counter('ann/a#').add(-9)],
-])("Bob's addition survives, although the members have lost their correction of %s after it", (_, refused) => {
+])("Bob's addition survives, although the members have lost their compensating write of %s after it", (_, refused) => {
   const cases = [0, 10].flatMap((before) =>
     ['bob ann cat', 'ann bob cat', 'cat bob ann'].flatMap((order) =>
       [50, 10_000].map((ms) => [before, order, ms] as const),
@@ -400,7 +400,7 @@ test.each([
   team.expectEverywhere(contents);
 });
 
-describe.each([1, 3])('a cluster of %i has lost 40 corrections', (memberCount) => {
+describe.each([1, 3])('a cluster of %i has lost 40 compensating writes', (memberCount) => {
   const keys = Array.from({ length: 40 }, (_, at) => `ann/${at}`);
 
   test.each<[string, (data: WireNode['data'], key: string) => unknown]>([

@@ -4,11 +4,11 @@
  * The leaf has applied its batch already, and no join takes that back. So the member *corrects* a refused batch with events
  * of its own. values.ts and counters.ts decide which events, and this file applies them to the records of a batch.
  *
- * Ann's leaf overwrites a title and is refused. `revert` writes the old title again under a new dot, as a *reissue*.
- * Meanwhile Bob has deleted the old title. His delete has not seen the reissue, so `follow` removes that when the delete
- * arrives. Every member does so, also one without rules. It recognises a reissue by its note (correction-notes.ts).
+ * Ann's leaf overwrites a title and is refused. `revert` writes the old title again under a new dot, as a *compensating value*.
+ * Meanwhile Bob has deleted the old title. His delete has not seen the compensating value, so `follow` removes that when the delete
+ * arrives. Every member does so, also one without rules. It recognises a compensating value by its note (compensation-notes.ts).
  *
- * test/full/api/store/rules.test.ts tests corrections on running nodes, and test/full/testing/rules.test.ts runs the races.
+ * test/full/api/store/rules.test.ts tests compensating writes on running nodes, and test/full/testing/rules.test.ts runs the races.
  */
 import { Clock, clockOf } from '../../../../../crdts/causality/clock.ts';
 import type { Dot } from '../../../../../crdts/causality/dot.ts';
@@ -22,24 +22,24 @@ import { removeChains, resetCounter } from '../../../../../crdts/types/counter.t
 import type { Core } from '../../../sync/core.ts';
 import type { Link, PeerInfo } from '../../../sync/link.ts';
 import type { ShownRecords } from '../../data/shown-records.ts';
-import type { CounterCorrections } from './counters.ts';
+import type { CounterCompensations } from './counters.ts';
 import type { DocumentBarriers } from '../validation/document-barriers.ts';
 import { repeatedRemoval } from './late-removals.ts';
-import { isSameDot, type Notes, type Write } from './correction-notes.ts';
+import { isSameDot, type Notes, type Write } from './compensation-notes.ts';
 import type { Notices } from '../notifying/notices.ts';
 import { type Change, isCounter, type Refusal } from '../validation/rule.ts';
-import { except, type PreJoinState, type ValueCorrections } from './values.ts';
+import { except, type PreJoinState, type ValueCompensations } from './values.ts';
 
 /** Restoring a value takes a note and an event, which cost as much as storing this many dots again. */
-const REISSUE_DOTS = 64;
+const COMPENSATING_VALUE_DOTS = 64;
 
-export interface CorrectionsParts {
+export interface CompensationsParts {
   readonly core: Core;
   readonly wallMs: () => number;
   readonly notes: Notes;
   /** Corrects registers, flags and set elements. */
-  readonly values: ValueCorrections;
-  readonly counters: CounterCorrections;
+  readonly values: ValueCompensations;
+  readonly counters: CounterCompensations;
   /** Tells a leaf of a refusal, and of the events that it must have before it is in sync. */
   readonly notices: Notices;
   /** Remembers a refused edit of a document, so that the edits on top of it are refused too. */
@@ -52,14 +52,14 @@ export interface CorrectionsParts {
   readonly linksTo: (node: string) => readonly Link[];
 }
 
-export class Corrections {
-  readonly #parts: CorrectionsParts;
+export class Compensations {
+  readonly #parts: CompensationsParts;
   readonly #core: Core;
-  readonly #values: ValueCorrections;
-  readonly #counters: CounterCorrections;
+  readonly #values: ValueCompensations;
+  readonly #counters: CounterCompensations;
   readonly #notices: Notices;
 
-  constructor(parts: CorrectionsParts) {
+  constructor(parts: CompensationsParts) {
     this.#parts = parts;
     this.#core = parts.core;
     this.#values = parts.values;
@@ -92,11 +92,11 @@ export class Corrections {
     this.#core.log('debug', 'a write was refused', { node, deviceName, token: token?.id, key, reason });
   }
 
-  /** Reissues the values that the change has replaced. The leaf pays for that. */
+  /** Writes the values again that the change has replaced. The leaf pays for that. */
   #revertValue(change: Change, link: Link): void {
     const { path, added } = change;
     const removed = removedBy(change);
-    link.rewrites?.charge(path, REISSUE_DOTS * removed.length);
+    link.rewrites?.charge(path, COMPENSATING_VALUE_DOTS * removed.length);
     this.#values.revert(path, removed, lastTombstoneOf(change), dotOf(added.at(-1)));
   }
 
@@ -142,9 +142,9 @@ export class Corrections {
     }
   }
 
-  // ---------------------------------------------------------------- writes that were concurrent with a correction
+  // ---------------------------------------------------------------- writes that were concurrent with a compensating write
 
-  /** Call after a record was joined. If its writes have replaced an original, this applies them to the reissue too. */
+  /** Call after a record was joined. If its writes have replaced an original, this applies them to the compensating value too. */
   follow(preJoinState: PreJoinState): void {
     const { path, added, held, writerOf } = preJoinState;
     const before = this.#lastEvent;
@@ -152,19 +152,19 @@ export class Corrections {
     else if (added.some(({ kind }) => kind === TOMBSTONE)) this.#counters.settle(path);
     const last = this.#lastEvent;
     if (last === null || isSameDot(last, before)) return;
-    // This member has just removed a reissue, or part of its amount. The writer of the concurrent write may still show
+    // This member has just removed a compensating value, or part of its amount. The writer of the concurrent write may still show
     // it. So the writer is told that it is not in sync until that removal has arrived.
     for (const writer of new Set([...added, ...(isCounter(path) ? [] : held)].map(writerOf)))
       for (const link of this.#parts.linksTo(writer ?? '')) if (link.wants(path)) this.#notices.announce(link, [last]);
   }
 
-  /** ⚑ refusal-follows: returns the change without the reissues that `follow` will remove. The rules must see them go. */
+  /** ⚑ refusal-follows: returns the change without the compensating values that `follow` will remove. The rules must see them go. */
   followed(change: Change, preJoinState: PreJoinState): Change {
     if (isCounter(change.path)) return change;
     return { ...change, after: except(change.after, this.#values.outdatedAmong(change.after, preJoinState)) };
   }
 
-  /** Call after notes have arrived. A reissue may have arrived before its note, and looked like any value until now. */
+  /** Call after notes have arrived. A compensating value may have arrived before its note, and looked like any value until now. */
   noted(notes: readonly Path[]): void {
     for (const path of new Set(notes.map((note) => this.#parts.notes.subjectOf(note))))
       if (path !== undefined) (isCounter(path) ? this.#counters : this.#values).settle(path);

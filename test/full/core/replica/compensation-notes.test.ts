@@ -1,4 +1,4 @@
-/** Members store and replicate the notes about their reissues of overridden values, so other releases read those fields. */
+/** Members store and replicate the notes about their compensating values of overridden values, so other releases read those fields. */
 import { beforeAll, describe, expect, test } from 'vitest';
 import { endOfPrefix, SYSTEM } from '../../../../crdts/encoding/path.ts';
 import { registerValue } from '../../../../crdts/types/register.ts';

@@ -15,10 +15,10 @@
  * **A refused reset** has already removed chains on the leaf, and no join brings them back:
  *
  * 1. Ann's chain is at 7. Bob's leaf resets the counter.
- * 2. The member refuses that. It removes Ann's chain too, and starts a chain of its own with 7: a *reissue*. A note
- *    says that the reissue stands for the stretch from 0 to 7 of Ann's chain, its *original*.
+ * 2. The member refuses that. It removes Ann's chain too, and starts a chain of its own with 7: a *compensating value*. A note
+ *    says that the compensating value stands for the stretch from 0 to 7 of Ann's chain, its *original*.
  *
- * `revert` writes these corrections. `settle` adjusts them when concurrent resets and other members' reissues arrive.
+ * `revert` writes these compensating writes. `settle` adjusts them when concurrent resets and other members' compensating values arrive.
  */
 import { Writer } from '../../../../../crdts/encoding/bytes.ts';
 import type { Dot } from '../../../../../crdts/causality/dot.ts';
@@ -42,16 +42,16 @@ import {
   sumOf,
 } from '../../../../../crdts/types/counter-undo.ts';
 import type { Identity } from '../../../cluster/identity.ts';
-import { type Reissue, isSameDot, type Notes, type ChainSegment, type Write } from './correction-notes.ts';
+import { type CompensatingValue, isSameDot, type Notes, type ChainSegment, type Write } from './compensation-notes.ts';
 import type { Change } from '../validation/rule.ts';
-import { byDot, CORRECTION_TIME, except } from './values.ts';
+import { byDot, COMPENSATION_TIME, except } from './values.ts';
 
-/** A refused reset of more chains is corrected by one reissue of their sum. */
-const REISSUES_MAX = 64;
+/** A refused reset of more chains is corrected by one compensating value of their sum. */
+const COMPENSATING_VALUES_MAX = 64;
 
 /**
- * A reissue can be lost to a refused reset too, and is then reissued again. Its note names this many of the earlier
- * reissues, its *forerunners*. A reset that saw only an older one leaves the amount.
+ * A compensating value can be lost to a refused reset too, and is then written once more. Its note names this many of the earlier
+ * compensating values, its *forerunners*. A reset that saw only an older one leaves the amount.
  */
 const FORERUNNERS_MAX = 16;
 
@@ -103,15 +103,15 @@ const subtractedIn = (entries: readonly Entry[]): Chains =>
   new Chains(ofKind(entries, TOMBSTONE).flatMap(({ body }) => readMark(body)));
 
 /**
- * An amount that a refused write has removed, and that must be reissued. `stretch` is a part of the `original` chain.
+ * An amount that a refused write has removed, and that must be written again. `stretch` is a part of the `original` chain.
  */
-type Loss = Pick<Reissue, 'original' | 'generation' | 'forerunners'> & {
+type Loss = Pick<CompensatingValue, 'original' | 'generation' | 'forerunners'> & {
   readonly stretch: ChainSegment;
-  /** The timestamp of the lost dot. The reissue keeps it, so that an undo history can tell it from a new addition. */
+  /** The timestamp of the lost dot. The compensating value keeps it, so that an undo history can tell it from a new addition. */
   readonly time?: number | undefined;
 };
 
-export class CounterCorrections {
+export class CounterCompensations {
   readonly #engine: Engine;
   readonly #identity: Identity;
   readonly #notes: Notes;
@@ -141,15 +141,15 @@ export class CounterCorrections {
       if (chainsBefore.has(chain))
         this.#notes.addRefusedStretch(path, firstDotOf(chain), { from, to: maxOf(chain, from) });
     }
-    // The writer of a refused reset subtracts what that reset lists, so all replicas must. The reissue needs that too:
-    // 1. Ann's chain is at 5. Bob's reset lists that, and is refused. The member reissues 5.
+    // The writer of a refused reset subtracts what that reset lists, so all replicas must. The compensating value needs that too:
+    // 1. Ann's chain is at 5. Bob's reset lists that, and is refused. The member writes 5 again.
     // 2. Ann has added 2 meanwhile, so her chain returns with the total 7.
     // 3. Unless her first 5 is subtracted, it counts twice: 7 + 5.
     // The reset cannot have seen more than this member had, so greater totals are ignored.
     for (const chain of subtractedIn(added).all)
       if (chainsBefore.has(chain)) subtracted.raise(chain, minOf(chain, chainsBefore.of(chain)));
     const times = new Map(ofKind(before, 'live').map((entry) => [entry.actor + chainOf(entry).begin, entry.time]));
-    // A chain has lost whatever counted before the write and does not count after the correction.
+    // A chain has lost whatever counted before the write and does not count after the compensating write.
     const losses = chainsBefore.all.flatMap((chain) => {
       const from = subtractedBefore.of(chain);
       const stillCounted = excess(chainsNow.of(chain), maxOf(from, subtracted.of(chain)));
@@ -158,55 +158,62 @@ export class CounterCorrections {
     });
     // A chain that begins with the refused write has no accepted addition, so its dot is removed.
     const dropped = ofKind(added, 'live').filter((entry) => !chainsBefore.has(chainOf(entry)));
-    // A counter exists only while it has a live dot. So one empty reissue is written if no dot would be left.
+    // A counter exists only while it has a live dot. So one empty compensating value is written if no dot would be left.
     const wouldVanish = isCounterPresent(before) && !isCounterPresent(except(entries, dropped));
     const kept = losses.filter(({ stretch }, at) => sizeOf(lengthOf(stretch)) > 0 || (wouldVanish && at === 0));
-    for (const loss of mergedIfTooMany(kept)) this.#reissue(path, loss, refused);
+    for (const loss of mergedIfTooMany(kept)) this.#compensatingValue(path, loss, refused);
     this.#subtract(path, subtracted.all, dropped);
-    this.#reissueDifference(path, before, refused);
+    this.#compensatingValueDifference(path, before, refused);
   }
 
   /**
-   * Undo tombstones can keep an addition from counting twice (crdts/types/counter-undo.ts). Reissues are plain chains
-   * without such tombstones, so their sum may differ from the value of `before`. This reissues the difference.
+   * Undo tombstones can keep an addition from counting twice (crdts/types/counter-undo.ts). Compensating values are plain chains
+   * without such tombstones, so their sum may differ from the value of `before`. This writes the difference as a compensating value.
    */
-  #reissueDifference(path: Path, before: readonly Entry[], refused: Dot | null): void {
+  #compensatingValueDifference(path: Path, before: readonly Entry[], refused: Dot | null): void {
     const undo = before.filter(isUndoTombstone).sort(byDot).at(-1);
     if (undo === undefined) return;
     this.settle(path);
     const lost = Number(counterValue(before) - counterValue(this.#engine.read(path).entries));
     if (lost === 0) return;
     const stretch = { from: ZERO, to: sum(ZERO, excess({ plus: lost, minus: -lost }, ZERO)) };
-    this.#reissue(path, { original: { actor: undo.actor, n: undo.n }, generation: 1, stretch }, refused);
+    this.#compensatingValue(path, { original: { actor: undo.actor, n: undo.n }, generation: 1, stretch }, refused);
   }
 
   /**
-   * Says which originals the lost `stretch` of `chain` stands for. That is the chain itself, unless it is a reissue:
+   * Says which originals the lost `stretch` of `chain` stands for. That is the chain itself, unless it is a compensating value:
    *
-   * 1. Member A has reissued Ann's stretch from 0 to 7. A client of A then adds 2, which extends that chain to 9.
+   * 1. Member A has written Ann's stretch from 0 to 7 again. A client of A then adds 2, which extends that chain to 9.
    * 2. Another refused reset removes the chain.
    * 3. There are two losses. The 7 still stands for Ann's chain, so that a reset of her chain cancels it. The 2 stands
    *    for the stretch from 7 to 9 of A's chain.
    */
   #lossesOf(chain: Chain, stretch: ChainSegment): Loss[] {
     const original = firstDotOf(chain);
-    const reissue = this.#notes.reissueAt(original);
-    if (reissue === undefined || reissue.stretch === null) return [{ original, generation: 1, stretch }];
-    const reissued = lengthOf(reissue.stretch);
-    const start = reissue.stretch.from;
-    const inner = { from: sum(start, minOf(stretch.from, reissued)), to: sum(start, minOf(stretch.to, reissued)) };
-    if (sizeOf(lengthOf(inner)) >= sizeOf(reissued)) this.#notes.forget(original);
-    const forerunners = [...(reissue.forerunners ?? []), { ...original, stretch: reissue.stretch }].slice(
-      -FORERUNNERS_MAX,
-    );
+    const compensatingValue = this.#notes.compensatingValueAt(original);
+    if (compensatingValue === undefined || compensatingValue.stretch === null)
+      return [{ original, generation: 1, stretch }];
+    const rewritten = lengthOf(compensatingValue.stretch);
+    const start = compensatingValue.stretch.from;
+    const inner = { from: sum(start, minOf(stretch.from, rewritten)), to: sum(start, minOf(stretch.to, rewritten)) };
+    if (sizeOf(lengthOf(inner)) >= sizeOf(rewritten)) this.#notes.forget(original);
+    const forerunners = [
+      ...(compensatingValue.forerunners ?? []),
+      { ...original, stretch: compensatingValue.stretch },
+    ].slice(-FORERUNNERS_MAX);
     return [
-      { original: reissue.original, generation: reissue.generation + 1, stretch: inner, forerunners },
-      { original, generation: 1, stretch: { from: maxOf(stretch.from, reissued), to: maxOf(stretch.to, reissued) } },
+      {
+        original: compensatingValue.original,
+        generation: compensatingValue.generation + 1,
+        stretch: inner,
+        forerunners,
+      },
+      { original, generation: 1, stretch: { from: maxOf(stretch.from, rewritten), to: maxOf(stretch.to, rewritten) } },
     ];
   }
 
   /** Writes the note, and then a new chain with the lost amount. */
-  #reissue(path: Path, { time, ...loss }: Loss, refused: Dot | null): void {
+  #compensatingValue(path: Path, { time, ...loss }: Loss, refused: Dot | null): void {
     this.#notes.describeNextEvents([{ path, refused, ...loss }]);
     const { plus, minus } = lengthOf(loss.stretch);
     this.#write(
@@ -223,7 +230,7 @@ export class CounterCorrections {
   }
 
   /**
-   * Whether the change undoes an addition that was refused. The correction has subtracted that addition already, so the
+   * Whether the change undoes an addition that was refused. The compensating write has subtracted that addition already, so the
    * undo would subtract it again.
    */
   cancelsRefused({ added }: Change): boolean {
@@ -238,17 +245,17 @@ export class CounterCorrections {
   }
 
   /**
-   * Applies resets to the corrections that they had not seen, and cancels duplicate reissues. It is idempotent.
+   * Applies resets to the compensating writes that they had not seen, and cancels duplicate compensating values. It is idempotent.
    *
    * ⚑ refusal-follows: a reset must have the effect that it would have had without the refused write.
    *
-   * 1. Ann's chain is at 5. Her addition of 10 is refused, so a correction lists 10 of her 15.
+   * 1. Ann's chain is at 5. Her addition of 10 is refused, so a compensating write lists 10 of her 15.
    * 2. Bob, offline, has reset the counter at 5. His tombstone lists 5.
    * 3. Only the greater of the two is subtracted, so the value would stay 5. This lists 5 + 10, and the value is 0.
    *
-   * Likewise, if Ann's 5 has been reissued, Bob's tombstone does not list the reissue. This subtracts the 5 from it.
+   * Likewise, if Ann's 5 has been written again, Bob's tombstone does not list the compensating value. This subtracts the 5 from it.
    *
-   * Members A and B may also refuse the same reset, and each reissue the 5. A member that holds both reissues cancels
+   * Members A and B may also refuse the same reset, and each write the 5 again. A member that holds both compensating values cancels
    * one in the step in which they meet, so it never reads 10.
    */
   settle(path: Path): void {
@@ -259,9 +266,9 @@ export class CounterCorrections {
   /**
    * Returns the change as it will be after `settle`, for the rules to validate. Writes nothing.
    *
-   * 1. A reset of Ann's 7 is refused, and the member reissues 7.
+   * 1. A reset of Ann's 7 is refused, and the member writes 7 again.
    * 2. Bob, offline, has reset the counter too. His tombstone lists only Ann's chain, which is gone already.
-   * 3. The rules would see 7 → 7 and allow that, and `settle` would then cancel the reissue. So they are shown the
+   * 3. The rules would see 7 → 7 and allow that, and `settle` would then cancel the compensating value. So they are shown the
    *    reset of the 7 instead.
    */
   settled(change: Change): Change {
@@ -270,49 +277,53 @@ export class CounterCorrections {
     const { raised, dropped } = this.#settlementOf(change.after, change.added);
     return {
       ...change,
-      after: [...except(change.after, dropped), { ...reset, time: CORRECTION_TIME, body: bodyOf(raised) }],
+      after: [...except(change.after, dropped), { ...reset, time: COMPENSATION_TIME, body: bodyOf(raised) }],
     };
   }
 
   /**
    * Returns what `settle` must write for a counter with these `entries`: the chains of which more must be subtracted,
-   * with the new totals, and the dots of the reissues that are cancelled completely.
+   * with the new totals, and the dots of the compensating values that are cancelled completely.
    *
-   * The reset whose refusal has caused a reissue does not cancel it, although a member with other rules may have stored
+   * The reset whose refusal has caused a compensating value does not cancel it, although a member with other rules may have stored
    * that reset. It does count if it is among `evaluated`, the events that the rules are validating now.
    */
   #settlementOf(entries: readonly Entry[], evaluated: readonly Entry[]): { raised: Chain[]; dropped: Entry[] } {
     const resets = ofKind(entries, TOMBSTONE).filter(
-      (tombstone) => tombstone.time !== CORRECTION_TIME && !isUndoTombstone(tombstone),
+      (tombstone) => tombstone.time !== COMPENSATION_TIME && !isUndoTombstone(tombstone),
     );
     const [subtracted, reset] = [subtractedIn(entries), subtractedIn(resets)];
     const due = new Chains();
-    const reissues: (readonly [Chain, Reissue & Loss])[] = [];
+    const compensatingValues: (readonly [Chain, CompensatingValue & Loss])[] = [];
     for (const chain of chainsIn(entries).all) {
       const seen = reset.of(chain);
       // Subtract what the resets saw, and also the refused additions that came after that.
       if (reset.has(chain)) due.raise(chain, sum(seen, lengthAbove(this.#notes.segmentsOf(firstDotOf(chain)), seen)));
-      const reissue = this.#notes.reissueAt(firstDotOf(chain));
-      if (!reissue?.stretch) continue;
-      const refused = evaluated.some((entry) => isSameDot(entry, reissue.refused)) ? null : reissue.refused;
-      reissues.push([chain, { ...reissue, refused, stretch: reissue.stretch }]);
+      const compensatingValue = this.#notes.compensatingValueAt(firstDotOf(chain));
+      if (!compensatingValue?.stretch) continue;
+      const refused = evaluated.some((entry) => isSameDot(entry, compensatingValue.refused))
+        ? null
+        : compensatingValue.refused;
+      compensatingValues.push([chain, { ...compensatingValue, refused, stretch: compensatingValue.stretch }]);
     }
-    // Of two reissues that overlap, the first in this order stays. All members compute the same order.
-    reissues.sort(
+    // Of two compensating values that overlap, the first in this order stays. All members compute the same order.
+    compensatingValues.sort(
       ([a, noteA], [b, noteB]) =>
         sizeOf(noteB.stretch.to) - sizeOf(noteA.stretch.to) ||
         noteB.generation - noteA.generation ||
         byDot(firstDotOf(a), firstDotOf(b)),
     );
     const cancelled: Chain[] = [];
-    const spans = reissues.length > 0 && entries.some(isUndoTombstone) ? spansOf(entries) : null;
-    for (const [at, [chain, reissue]] of reissues.entries()) {
-      const isSpare = reissues.slice(0, at).some(([, other]) => overlaps(reissue, other));
-      // The writer of the refused reset had seen the whole amount, perhaps in an earlier reissue. So a later reset by
+    const spans = compensatingValues.length > 0 && entries.some(isUndoTombstone) ? spansOf(entries) : null;
+    for (const [at, [chain, compensatingValue]] of compensatingValues.entries()) {
+      const isSpare = compensatingValues.slice(0, at).some(([, other]) => overlaps(compensatingValue, other));
+      // The writer of the refused reset had seen the whole amount, perhaps in an earlier compensating value. So a later reset by
       // that writer cancels all of it, whatever its tombstone lists.
-      const isResetAgain = resets.some((each) => reissue.refused && this.#isLaterOfSameWriter(each, reissue.refused));
-      const seen = isResetAgain ? lengthOf(reissue.stretch) : amountResetIn(reissue, resets);
-      const amount = isSpare ? lengthOf(reissue.stretch) : plusUndone(reissue, seen, spans);
+      const isResetAgain = resets.some(
+        (each) => compensatingValue.refused && this.#isLaterOfSameWriter(each, compensatingValue.refused),
+      );
+      const seen = isResetAgain ? lengthOf(compensatingValue.stretch) : amountResetIn(compensatingValue, resets);
+      const amount = isSpare ? lengthOf(compensatingValue.stretch) : plusUndone(compensatingValue, seen, spans);
       if (amount === null) continue;
       due.raise(chain, amount);
       if (sizeOf(excess(chain, amount)) === 0) cancelled.push(chain);
@@ -335,12 +346,12 @@ export class CounterCorrections {
     return wasKnown && runs.findIndex(({ actor }) => actor === event.actor) > at;
   }
 
-  /** Writes a correction: a reset tombstone that lists `subtracted`, and replaces only the `dropped` dots. */
+  /** Writes a compensating write: a reset tombstone that lists `subtracted`, and replaces only the `dropped` dots. */
   #subtract(path: Path, subtracted: readonly Chain[], dropped: readonly Entry[]): void {
     const body = bodyOf(subtracted);
     this.#write(
       { path, decide: (seen) => ({ keep: except(seen, dropped), kind: TOMBSTONE, body, expires: 0 }) },
-      CORRECTION_TIME,
+      COMPENSATION_TIME,
     );
   }
 }
@@ -355,26 +366,26 @@ function bodyOf(subtracted: readonly Chain[]): Uint8Array {
   return writer.finish();
 }
 
-/** Beyond `REISSUES_MAX` losses, returns one loss with their sum. It names the first of their originals. */
+/** Beyond `COMPENSATING_VALUES_MAX` losses, returns one loss with their sum. It names the first of their originals. */
 function mergedIfTooMany(losses: readonly Loss[]): readonly Loss[] {
   const [first] = losses.toSorted((a, b) => byDot(a.original, b.original));
-  if (first === undefined || losses.length <= REISSUES_MAX) return losses;
+  if (first === undefined || losses.length <= COMPENSATING_VALUES_MAX) return losses;
   const { from } = first.stretch;
   // The sum names no forerunners. A reset that saw a forerunner of one chain has not seen the amounts of the others.
   const { forerunners: _, ...rest } = first;
   return [{ ...rest, stretch: { from, to: losses.map(({ stretch }) => lengthOf(stretch)).reduce(sum, from) } }];
 }
 
-/** Whether reissue `a` repeats part of `b`. An empty reissue repeats any other one of the same original. */
+/** Whether compensating value `a` repeats part of `b`. An empty compensating value repeats any other one of the same original. */
 function overlaps(a: Loss, b: Loss): boolean {
   if (!isSameDot(a.original, b.original)) return false;
   const shared = excess(minOf(a.stretch.to, b.stretch.to), maxOf(a.stretch.from, b.stretch.from));
   return sizeOf(shared) > 0 || sizeOf(lengthOf(a.stretch)) === 0;
 }
 
-/** Returns how much of a reissue the resets have seen in its original or in an earlier reissue. Null if none of it. */
+/** Returns how much of a compensating value the resets have seen in its original or in an earlier compensating value. Null if none of it. */
 function amountResetIn(
-  { original, stretch, refused, forerunners = [] }: Reissue & Loss,
+  { original, stretch, refused, forerunners = [] }: CompensatingValue & Loss,
   resets: readonly Entry[],
 ): Totals | null {
   const others = resets.filter((reset) => !isSameDot(reset, refused));
@@ -395,11 +406,11 @@ function amountResetIn(
 }
 
 /**
- * Returns how much of a reissue to subtract: the part that was `reset`, plus the part that was undone. Null if none.
+ * Returns how much of a compensating value to subtract: the part that was `reset`, plus the part that was undone. Null if none.
  *
- * 1. Ann adds 3. Bob's reset is refused, and the member reissues the 3.
+ * 1. Ann adds 3. Bob's reset is refused, and the member writes the 3 again.
  * 2. Ann undoes her addition. The undo names her own chain, which no longer counts, so it has no effect.
- * 3. So the 3 is subtracted from the reissue.
+ * 3. So the 3 is subtracted from the compensating value.
  */
 function plusUndone(
   { original: { actor, n }, stretch }: Loss,

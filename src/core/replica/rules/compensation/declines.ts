@@ -5,7 +5,7 @@
  * 2. The cluster is restored from a backup that has neither write.
  * 3. Bob reconnects first. His record carries both writes, and the rules validate it with his token. They refuse the
  *    reset.
- * 4. A correction would now undo Ann's valid reset, on her own device too.
+ * 4. A compensating write would now undo Ann's valid reset, on her own device too.
  *
  * ⚑ decline-others: the member cannot tell a forwarded write from a forged one, so it must not accept it in Ann's name.
  * But it need not refuse it either. Bob's leaf says that it *awaits authors*: it has writes of other leaves that the

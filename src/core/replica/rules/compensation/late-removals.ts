@@ -19,7 +19,7 @@ import type { Edit } from '../../../../../crdts/records/records.ts';
 import { EDITED_SUFFIX } from '../../../../../crdts/rows/row-layout.ts';
 import { restoredTime } from '../../../../../crdts/causality/timestamp.ts';
 import type { Core } from '../../../sync/core.ts';
-import { isSameDot } from './correction-notes.ts';
+import { isSameDot } from './compensation-notes.ts';
 import type { Change } from '../validation/rule.ts';
 import { except } from './values.ts';
 

@@ -1,8 +1,8 @@
 /**
- * The notes that members keep about their corrections. They are system records, so all members have them and no leaf
+ * The notes that members keep about their compensating writes. They are system records, so all members have them and no leaf
  * does. A note is written before the event that it describes, and expires after `NOTE_MS`.
  *
- *     e <dot>            this dot is a *reissue* of a value that a refused write had replaced (values.ts, counters.ts)
+ *     e <dot>            this dot is a *compensating value* of a value that a refused write had replaced (values.ts, counters.ts)
  *     E <chain> <from>   this stretch of a counter's chain was refused (counters.ts)
  *     Ew <leaf>          the paths at which this leaf was refused *blindly*
  *
@@ -19,7 +19,7 @@ import type { Totals } from '../../../../../crdts/types/counter.ts';
 import { registerValue, removeRecord, setRegister } from '../../../../../crdts/types/register.ts';
 import type { Value } from '../../../../../crdts/encoding/value.ts';
 
-const REISSUES: Path = `${SYSTEM}e`;
+const COMPENSATING_VALUES: Path = `${SYSTEM}e`;
 const SEGMENTS: Path = `${SYSTEM}E`;
 /** Inside `SEGMENTS`, so that members of earlier releases also remove the expired ones. */
 const BLIND_REFUSALS: Path = `${SEGMENTS}w`;
@@ -42,25 +42,25 @@ export interface ChainSegment {
 }
 
 /** A note stores this object as it is, so its field names are part of the stored format. */
-export interface Reissue {
+export interface CompensatingValue {
   readonly path: Path;
   /** The dot that first held the value. For a counter, the first dot of the chain. */
   readonly original: Dot;
-  /** 1 for a reissue of the original, 2 for a reissue of that reissue, and so on. */
+  /** 1 for a compensating value of the original, 2 for a compensating value of that compensating value, and so on. */
   readonly generation: number;
   /** The refused tombstone, if the refused write was a delete. A member with other rules may hold it. */
   readonly refused: Dot | null;
-  /** For a value: the refused events that caused this reissue and those before it. Absent in the notes of earlier releases. */
+  /** For a value: the refused events that caused this compensating value and those before it. Absent in the notes of earlier releases. */
   readonly causes?: readonly Dot[];
-  /** For a restored value: the reissues before this one. Absent in the notes of earlier releases. */
+  /** For a restored value: the compensating values before this one. Absent in the notes of earlier releases. */
   readonly copies?: readonly Dot[];
-  /** For a counter: the reissues before this one, each with its `stretch`. Absent in the notes of earlier releases. */
+  /** For a counter: the compensating values before this one, each with its `stretch`. Absent in the notes of earlier releases. */
   readonly forerunners?: readonly (Dot & { readonly stretch: ChainSegment })[];
-  /** For a counter: the part of the original chain that the reissue stands for. */
+  /** For a counter: the part of the original chain that the compensating value stands for. */
   readonly stretch: ChainSegment | null;
 }
 
-export const isNote = (path: Path): boolean => path.startsWith(REISSUES) || path.startsWith(SEGMENTS);
+export const isNote = (path: Path): boolean => path.startsWith(COMPENSATING_VALUES) || path.startsWith(SEGMENTS);
 
 export const isSameDot = (a: Dot, b: Dot | null): boolean => a.actor === b?.actor && a.n === b.n;
 
@@ -68,15 +68,19 @@ const nameOf = (actor: Actor, n: number): string => `${formatActor(actor)}.${n}.
 
 const hashOf = (path: Path): number => crc32(fromByteString(path));
 
-/** Returns what the dot is a reissue of, if it is one. Throws `RecordDamaged`. */
-export const reissueAt = (engine: Engine, dot: Dot): Reissue | undefined =>
-  reissueIn((path) => engine.read(path).entries, dot);
+/** Returns what the dot is a compensating value of, if it is one. Throws `RecordDamaged`. */
+export const compensatingValueAt = (engine: Engine, dot: Dot): CompensatingValue | undefined =>
+  compensatingValueIn((path) => engine.read(path).entries, dot);
 
-/** Like `reissueAt`, for any reader of records. */
-export const reissueIn = (read: (path: Path) => readonly Entry[], { actor, n }: Dot): Reissue | undefined =>
-  registerValue(read(REISSUES + nameOf(actor, n)), 0) as Reissue | undefined;
+/** Like `compensatingValueAt`, for any reader of records. */
+export const compensatingValueIn = (
+  read: (path: Path) => readonly Entry[],
+  { actor, n }: Dot,
+): CompensatingValue | undefined =>
+  registerValue(read(COMPENSATING_VALUES + nameOf(actor, n)), 0) as CompensatingValue | undefined;
 
-export const hasReissues = (engine: Engine): boolean => engine.hasRecords(REISSUES, endOfPrefix(REISSUES));
+export const hasCompensatingValues = (engine: Engine): boolean =>
+  engine.hasRecords(COMPENSATING_VALUES, endOfPrefix(COMPENSATING_VALUES));
 
 export class Notes {
   readonly #engine: Engine;
@@ -93,9 +97,11 @@ export class Notes {
     this.#wallMs = wallMs;
   }
 
-  /** Whether any member has made a correction that a concurrent write could affect. Once true, it stays so in this run. */
+  /** Whether any member has made a compensating write that a concurrent write could affect. Once true, it stays so in this run. */
   get mayExist(): boolean {
-    this.#mayExist ??= [REISSUES, SEGMENTS].some((prefix) => this.#engine.hasRecords(prefix, endOfPrefix(prefix)));
+    this.#mayExist ??= [COMPENSATING_VALUES, SEGMENTS].some((prefix) =>
+      this.#engine.hasRecords(prefix, endOfPrefix(prefix)),
+    );
     return this.#mayExist;
   }
 
@@ -117,28 +123,29 @@ export class Notes {
     return (this.#read(path) as { path?: Path } | undefined)?.path;
   }
 
-  reissueAt(dot: Dot): Reissue | undefined {
-    return reissueAt(this.#engine, dot);
+  compensatingValueAt(dot: Dot): CompensatingValue | undefined {
+    return compensatingValueAt(this.#engine, dot);
   }
 
-  /** Returns the dot that first held the value. Undefined unless `dot` is a reissue. */
+  /** Returns the dot that first held the value. Undefined unless `dot` is a compensating value. */
   originalOf(dot: Dot): Dot | undefined {
-    return this.reissueAt(dot)?.original;
+    return this.compensatingValueAt(dot)?.original;
   }
 
   /**
-   * Writes a note for each reissue. The caller must write the reissues next, in this order, because a note's path has
-   * the dot that its reissue will get. If the member's last event is 10, two notes are 11 and 12, and describe 13 and
+   * Writes a note for each compensating value. The caller must write the compensating values next, in this order, because a note's path has
+   * the dot that its compensating value will get. If the member's last event is 10, two notes are 11 and 12, and describe 13 and
    * 14.
    */
-  describeNextEvents(reissues: readonly Reissue[]): void {
+  describeNextEvents(compensatingValues: readonly CompensatingValue[]): void {
     const actor = this.#engine.actor as Actor;
-    const first = this.#engine.clock.max(actor) + reissues.length + 1;
-    for (const [i, reissue] of reissues.entries()) this.#put(REISSUES + nameOf(actor, first + i), reissue);
+    const first = this.#engine.clock.max(actor) + compensatingValues.length + 1;
+    for (const [i, compensatingValue] of compensatingValues.entries())
+      this.#put(COMPENSATING_VALUES + nameOf(actor, first + i), compensatingValue);
   }
 
   forget({ actor, n }: Dot): void {
-    this.#write(removeRecord(REISSUES + nameOf(actor, n)));
+    this.#write(removeRecord(COMPENSATING_VALUES + nameOf(actor, n)));
   }
 
   /** Returns the refused stretches of the chain that begins with this dot. */

@@ -74,7 +74,7 @@ function act(stage: RuledCluster, node: SimulatedNode, row: number, step: Step):
 interface Setting {
   readonly members: number;
   readonly isUploading: boolean;
-  /** The connection that delivers the reissues breaks before the delete has arrived. */
+  /** The connection that delivers the compensating values breaks before the delete has arrived. */
   readonly isInterrupted: boolean;
 }
 
@@ -133,7 +133,7 @@ test.each(SETTINGS)('a restored row keeps its defaults after a refused and a lat
   expect(play([{ seen: [], unseen: ['undone delete', 'refused delete'] }], setting)).toEqual([FIELDS]);
 });
 
-/** Stories that share a cluster. Their reissues reach the leaf without an acknowledgement. */
+/** Stories that share a cluster. Their compensating values reach the leaf without an acknowledgement. */
 const GROUP_SIZE = 50;
 
 test.each(SETTINGS)('a late delete removes what it had seen: %o', (setting) => {
