@@ -15,7 +15,7 @@ const withNote = (from: 'list' | 'trash', act: (id: string, device: Device) => u
   return all.length > 0 ? act(device.random.pick(all).id, device) : undefined;
 };
 
-test('every change is saved or handed back, and all devices agree', async () => {
+test('every change is saved or listed as unsaved, and all devices agree', async () => {
   const { counts } = await testApp({
     collections: { notes },
     rules,

@@ -1,4 +1,4 @@
-/** Hands back the work that the server did not take: a rule refused it, or the user was removed from the team. */
+/** Lists as unsaved the work that the server did not take: a rule refused it, or the user was removed from the team. */
 import { describeWithheld, refusedActions, type UnsavedFile, type UnsavedRow, withheldWrites } from 'hearsay/accounts';
 import { type FileInfo, filesOf } from 'hearsay/files';
 import { SpaceProvider, useLive, useSpace, useStatus, useUnsavedSpaces, useValue } from 'hearsay/react';

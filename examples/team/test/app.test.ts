@@ -31,7 +31,7 @@ const trashActions = (name: 'projects' | 'tasks') => ({
   [`purge ${name}`]: withRow(name, 'trash', (id, { collections }) => collections[name].purge(id)),
 });
 
-test('every change is saved or handed back, and a viewer adds no task', async () => {
+test('every change is saved or listed as unsaved, and a viewer adds no task', async () => {
   const { counts } = await testApp({
     collections,
     rules,

@@ -11,7 +11,7 @@ function anyTodo({ collections, random }: AppDevice<{ todos: typeof todos }>) {
   return all.length > 0 ? random.pick(all) : undefined;
 }
 
-test('every change is saved or handed back, and all devices agree', async () => {
+test('every change is saved or listed as unsaved, and all devices agree', async () => {
   const { counts } = await testApp({
     collections,
     users: { ann: {}, bob: {} },

@@ -78,7 +78,7 @@ export function checkReturned(count: number): void {
   throw new HearsayError('WritesUnsent', text, { count, stocks: count });
 }
 
-/** Like `checkSent`, for a node's writes. That includes those that were handed back and that the app has not dismissed. */
+/** Like `checkSent`, for a node's writes. That includes those that were listed as unsaved and that the app has not dismissed. */
 export function checkAllSent(node: Node, others = 0): void {
   const { store } = node.subject().engine;
   checkSent(others + node.delivery.unsentCount() + withheldCountIn(store) + refusedCountIn(store));

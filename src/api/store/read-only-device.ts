@@ -8,7 +8,7 @@ import { listedIn } from '../../runtime/leaves/space-list.ts';
 import { UnsentWrites } from '../../runtime/leaves/unsent-writes.ts';
 import type { DeviceStatus } from '../types/device.ts';
 import { type Entry, entryOf } from './device/entries.ts';
-import { deviceStatusOf, handedBackIn } from './device/tally.ts';
+import { deviceStatusOf, listedAsUnsavedIn } from './device/tally.ts';
 
 export class ReadOnlyDevice<Store extends { close(): Promise<void> }> {
   readonly #dir: string;
@@ -32,7 +32,7 @@ export class ReadOnlyDevice<Store extends { close(): Promise<void> }> {
   status({ engine, identity, removals }: Replica): DeviceStatus {
     const unsent = new UnsentWrites(engine, (actor) => identity.isOwn(actor)).count + removals.notes.size;
     const tallies = Array.from(this.#entries.values(), ({ tally }) => tally);
-    return deviceStatusOf([{ unsent, ...handedBackIn(engine.store, 'held') }, ...tallies], tallies.length);
+    return deviceStatusOf([{ unsent, ...listedAsUnsavedIn(engine.store, 'held') }, ...tallies], tallies.length);
   }
 
   /** Throws `InvalidSpace`, or like `openReadOnly`. */

@@ -1,5 +1,5 @@
 /**
- * Hands back a row that a purge has erased after this device had moved it out (src/app/collections/orphans/moved-rows.ts), and
+ * Lists as unsaved a row that a purge has erased after this device had moved it out (src/app/collections/orphans/moved-rows.ts), and
  * writes it again.
  *
  * The copy stays until the return has a validation result. A refused return is listed as the row's insert, and comes with the copy again.

@@ -2,7 +2,7 @@
  * Decides when a `Keeper` must stop writing, and keeps the edits that the store does not take.
  *
  * A member may refuse a chunk long after it was written. No library can take a change back, so a keeper whose document
- * holds a refused chunk *stops*: it writes nothing more to the log, and hands later changes back (refused-edits.ts).
+ * holds a refused chunk *stops*: it writes nothing more to the log, and lists later changes as unsaved (refused-edits.ts).
  * Members refuse what it wrote before it knew (src/core/replica/rules/validation/document-barriers.ts).
  *
  * A lost right has the same effect if it withholds a chunk. A change that the store rejects for lack of a right is not

@@ -1,6 +1,6 @@
 /**
  * Writes a document's local changes to its log, compacts the log, and knows whether everything is saved. A part of
- * keeper.ts. A change stays here until it is durable or handed back.
+ * keeper.ts. A change stays here until it is durable or listed as unsaved.
  */
 import type { Marker } from '../../../crdts/documents/chunk-path.ts';
 import type { Chunk, DocumentLog } from '../../../crdts/documents/document-log.ts';
@@ -84,7 +84,7 @@ export class KeeperWriter {
     if (this.#isFlushDue) this.flush(false);
   }
 
-  /** `isUrgent`: see `#handBack`. */
+  /** `isUrgent`: see `#listAsUnsaved`. */
   flush(isUrgent = true): void {
     this.#write(isUrgent);
     this.setUnwritten(this.#unwritten.length > 0 && this.#parts.refusals.hasUndrafted);
@@ -106,7 +106,8 @@ export class KeeperWriter {
     this.#unwritten.push(...changes);
     this.#parts.refusals.changed(changes);
     this.#parts.refusals.check();
-    if (this.#parts.refusals.stopped !== undefined) return this.#handBack(this.#parts.refusals.stopped.keep, isUrgent);
+    if (this.#parts.refusals.stopped !== undefined)
+      return this.#listAsUnsaved(this.#parts.refusals.stopped.keep, isUrgent);
     if (this.#unwritten.length === 0) return;
     this.#unwritten.unshift(...this.#parts.reader.takeBorrowed());
     try {
@@ -234,7 +235,7 @@ export class KeeperWriter {
   }
 
   /** Keeps the document among the refused or withheld writes. Unless `isUrgent`, it first waits for the previous draft to be durable. */
-  #handBack(keep: Keep, isUrgent: boolean): void {
+  #listAsUnsaved(keep: Keep, isUrgent: boolean): void {
     this.#isDraftDue ||= this.#unwritten.splice(0).length > 0;
     if (this.#parts.isFollowing()) this.setUnwritten(false);
     if (!this.#isDraftDue || (this.#writingCount > 0 && !isUrgent)) return;
@@ -243,7 +244,7 @@ export class KeeperWriter {
     const done = keep().then(
       () => {
         this.#writingCount--;
-        this.#handBack(keep, false);
+        this.#listAsUnsaved(keep, false);
       },
       (error: Error) => {
         this.#writingCount--;

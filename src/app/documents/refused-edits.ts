@@ -1,5 +1,5 @@
 /**
- * The edits of a document that are handed back to the app. They are among the leaf's refused writes
+ * The edits of a document that are listed as unsaved to the app. They are among the leaf's refused writes
  * (src/api/store/space/refusals.ts), in two forms: the chunks that members have refused, and the *draft* of an editor that was
  * used after it had stopped saving. A draft is the whole document. Chunks that a lost right has withheld count too.
  * A draft that is due to a lost right is stored as a withheld write.
@@ -60,7 +60,7 @@ function erasedChanges(store: DocumentStore, key: string, kind: string): Uint8Ar
   return chunksAmong(own.map(({ value }) => value));
 }
 
-/** Returns the refused and the withheld changes of a document, or null if nothing of it is handed back. */
+/** Returns the refused and the withheld changes of a document, or null if nothing of it is listed as unsaved. */
 export function refusedChanges(store: DocumentStore, key: string, kind: string): Uint8Array[] | null {
   const records = refusalsAt(store).list.filter(
     (each) => isOfDocument(each, key) && kindOfField(each.slot) === kind && each.value.length > 0,

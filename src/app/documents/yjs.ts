@@ -207,7 +207,7 @@ export class HearsayProvider extends Opaque {
   }
 
   /**
-   * Set once an edit that this document holds was refused or withheld. Later changes are then handed back instead of saved.
+   * Set once an edit that this document holds was refused or withheld. Later changes are then listed as unsaved instead of saved.
    * Open the document anew to continue.
    */
   get refusal(): DocumentRefusal | null {

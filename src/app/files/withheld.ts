@@ -1,5 +1,5 @@
 /**
- * Decides which files in a page's outbox are *withheld*: waiting will not save them, so the app must hand them back. The
+ * Decides which files in a page's outbox are *withheld*: waiting will not save them, so the app must list them as unsaved. The
  * device's status and `Files.withheld` share this rule.
  */
 const LASTING_CODES: readonly unknown[] = ['NotPermitted', 'WriteRefused', 'SpaceDeleted', 'FileCorrupt'];
@@ -15,7 +15,7 @@ export interface UploadState {
 export const isWithheld = ({ state, error }: UploadState, isLost: boolean): boolean =>
   state === 'waiting' && (isLost || LASTING_CODES.includes(error?.code));
 
-/** The delete of an upload, or a return, has nothing to hand back, so it does not count in a lost space. */
+/** The delete of an upload, or a return, has nothing to list as unsaved, so it does not count in a lost space. */
 export function countUploads(uploads: readonly UploadState[], isLost: boolean): { unsent: number; withheld: number } {
   const open = uploads.filter(
     ({ state, isReturning }) => state === 'waiting' || ((state === 'deleted' || isReturning) && !isLost),

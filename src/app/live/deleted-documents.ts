@@ -47,15 +47,15 @@ export function documentsDeletedBy(before: ReadonlyMap<Path, readonly Entry[]>, 
 
 /**
  * Returns the edits that restore the document: none if it is back already, and null if somebody has begun it again.
- * Chunks that are handed back stay out. If one is refused later, so are these edits.
+ * Chunks that are listed as unsaved stay out. If one is refused later, so are these edits.
  */
 export function restoreDocument(
   document: DeletedDocument,
   records: Records,
-  isHandedBack: (entry: Entry) => boolean,
+  isListedAsUnsaved: (entry: Entry) => boolean,
 ): Edit[] | null {
   const { start } = document;
-  const parts = document.parts.filter(({ entry }) => !isHandedBack(entry));
+  const parts = document.parts.filter(({ entry }) => !isListedAsUnsaved(entry));
   const present = [...partsAt(records, start)];
   if (present.some(({ path }) => !isMarker(start, path))) return hasChunks(start, present, parts) ? [] : null;
   // Concurrent restores leave each chunk twice.

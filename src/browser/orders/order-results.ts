@@ -38,7 +38,7 @@ export interface OrderResult {
   readonly events?: readonly number[];
   readonly additions?: readonly Addition[];
   readonly error?: SerializedError;
-  /** The rejected order has been handed back to the app. */
+  /** The rejected order has been listed as unsaved to the app. */
   readonly isWithheld?: true;
 }
 

@@ -99,8 +99,8 @@ async function abandonIfSent(tabs: Tabs, name: string, spaces: OwnSpaces): Promi
   const count = counts.reduce((sum, each) => sum + each);
   if (count + busyCount === 0 && !hasFailed) return tabs.abandonIfSent();
   const home = hasFailed ? undefined : tabs.host.context.observed?.engine.store;
-  const handedBackCount = home ? withheldCountIn(home) + refusedCountIn(home) : 0;
-  checkSent(count + (tabs.status().leaf?.onlyHere ?? 0) + handedBackCount || busyCount);
+  const listedAsUnsavedCount = home ? withheldCountIn(home) + refusedCountIn(home) : 0;
+  checkSent(count + (tabs.status().leaf?.onlyHere ?? 0) + listedAsUnsavedCount || busyCount);
 }
 
 async function isUploading(tabs: Tabs, name: string): Promise<boolean> {

@@ -61,7 +61,7 @@ export class LeafRole implements RoleHooks {
       validatingLink: null,
     };
     if (history !== null) {
-      history.isHandedBack = (dot) => this.outcomes.isHandedBack(clockOf([dot]));
+      history.isListedAsUnsaved = (dot) => this.outcomes.isListedAsUnsaved(clockOf([dot]));
       this.returns = new Returns({ core, history, grant: () => replica.holding.grant, hangUp: parts.hangUp });
     }
     if (parts.isEphemeral) this.refusals.beginAt(1_000 * Math.floor(parts.now().wallMs));

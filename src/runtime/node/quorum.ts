@@ -87,7 +87,7 @@ export class Quorum {
    * the large `removals` in progress under `prefixes`. If one of those is refused from now on, no quorum confirms it.
    */
   relyingOn(earlier: Clock, removals: readonly Promise<Removed>[] = [], prefixes: readonly Path[] = []): Replicate {
-    // No state rests on an event that was handed back, although a counter keeps its dot.
+    // No state rests on an event that was listed as unsaved, although a counter keeps its dot.
     const { outcomes } = this.#replica;
     if (outcomes !== undefined) earlier.removeAll(outcomes.withoutEffectAmong(earlier));
     const add = ({ events, skipped }: Removed): void => {

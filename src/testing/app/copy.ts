@@ -104,7 +104,7 @@ export class Copy {
 
   readonly #isDurable = (batch: Batch): boolean => this.#commits.get(batch)?.isDurable() === true;
 
-  /** Records what the app writes through `data`, and what is handed back. */
+  /** Records what the app writes through `data`, and what is listed as unsaved. */
   open(data: Store | Space, version: Version, hasUndo: boolean): Opened {
     const undo = hasUndo ? new UndoCheck(data, this.space.ledger, version) : undefined;
     if (undo !== undefined) this.undoChecks.push(undo);

@@ -170,7 +170,7 @@ export class Device {
     return this.process.run(() => data.status());
   }
 
-  /** A page's outbox has a file that is neither uploaded nor handed back. `status().leaf` does not count those. */
+  /** A page's outbox has a file that is neither uploaded nor listed as unsaved. `status().leaf` does not count those. */
   get hasUnsentFiles(): boolean {
     const { local } = this.status();
     const isLost = this.isLockedOut || (local !== undefined && local.state !== 'held');

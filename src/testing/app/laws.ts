@@ -7,7 +7,7 @@ const LAWS = {
   2: 'A batch is whole or absent',
   3: 'Saving what is shown changes nothing',
   4: "Undo reverts this user's last accepted step",
-  5: 'Work is saved or handed back',
+  5: 'Work is saved or listed as unsaved',
   6: 'A device keeps only what its user may read',
   7: 'Spaces are separate',
   8: 'A receipt is true',

@@ -49,7 +49,7 @@ export interface AppDevice<D extends Definitions = Definitions, State = unknown>
   /**
    * Extends law 5 to work that is not a plain write, such as a document's text or a file's contents. Call it when the app
    * tells the user that `what` is saved. At the end of the run, `isKept` must find the work on the member, or in what this
-   * device's store hands back. It is not asked if the device was lost while it had unsent writes. For a file, pass
+   * device's store lists as unsaved. It is not asked if the device was lost while it had unsent writes. For a file, pass
    * its key as `fileKey`: it is then not asked either if the user has undone a change of that file since.
    */
   readonly expectSaved: (what: string, isKept: IsKept, fileKey?: string) => void;

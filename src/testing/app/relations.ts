@@ -1,7 +1,7 @@
 /**
  * Laws 11 and 12, for what one replica shows. They compare the answers of its collections with each other and with its
  * records, so they hold at every step, whatever has arrived. Law 1 then makes all replicas agree in the end.
- * work.ts checks what is handed back.
+ * work.ts checks what is listed as unsaved.
  */
 import { hasCode } from '../../../crdts/errors/error.ts';
 import { keyPrefix, keysPrefix, nameAt, typed } from '../../../crdts/encoding/path.ts';

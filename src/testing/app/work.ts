@@ -124,12 +124,12 @@ export class Work {
       const lost = this.#lostOf(batch);
       if (lost === undefined) continue;
       const fate = batch.isRefused ? 'was refused' : 'is on no member';
-      const text = `The device of ${this.#user} will send nothing more, says ${claim}. But ${batch.name} ${fate}, and ${nameOf(lost.path)} was not handed back.`;
+      const text = `The device of ${this.#user} will send nothing more, says ${claim}. But ${batch.name} ${fate}, and ${nameOf(lost.path)} was not listed as unsaved.`;
       throw violation(5, text);
     }
   }
 
-  /** Whether one of the selected batches is neither on a member nor handed back. */
+  /** Whether one of the selected batches is neither on a member nor listed as unsaved. */
   hasUnsaved(isSelected: (batch: Batch) => boolean): boolean {
     return this.#batches.some((batch) => isSelected(batch) && this.#lostOf(batch) !== undefined);
   }
@@ -141,15 +141,18 @@ export class Work {
     const wasEvicted = ({ key }: Write): boolean =>
       rights.some(({ read }) => !read.some((prefix) => key.startsWith(prefix)));
     for (const write of this.#batches.flatMap(({ writes }) => writes)) {
-      if (!isHiddenByDelete(ledger, write) || this.#isHandedBackOrExempt(write)) continue;
+      if (!isHiddenByDelete(ledger, write) || this.#isListedAsUnsavedOrExempt(write)) continue;
       if (!wasEvicted(write))
-        throw violation(5, `${write.batch.name} edits a deleted row, but ${nameOf(write.path)} was not handed back.`);
+        throw violation(
+          5,
+          `${write.batch.name} edits a deleted row, but ${nameOf(write.path)} was not listed as unsaved.`,
+        );
       this.#results.excuse('F2');
     }
     for (const [{ reason }, dot] of this.#items) {
       const write = reason === ROW_DELETED ? ledger.writeOf(dot) : undefined;
       if (write === undefined || write.isRefused || mayLackRow(ledger, write)) continue;
-      throw violation(5, `${nameOf(write.path)} of ${write.batch.name} was handed back, but met no delete.`);
+      throw violation(5, `${nameOf(write.path)} of ${write.batch.name} was listed as unsaved, but met no delete.`);
     }
   }
 
@@ -157,11 +160,11 @@ export class Work {
   checkOrphans(ledger: Ledger, store: Store | Space, orphans: readonly Orphan[]): void {
     const isStored = (key: string): boolean => store.map(key).field(ID).register().get() !== undefined;
     for (const { key, entry, parentKey, hasParentTrash } of orphans) {
-      // A row under a stored orphan returns with it, or is handed back once that is removed.
+      // A row under a stored orphan returns with it, or is listed as unsaved once that is removed.
       const write = isStored(parentKey) ? undefined : ledger.writeOf(entry);
       if (write === undefined || !this.#batches.includes(write.batch) || this.#wasListed(key)) continue;
       if (isRestoredWithRow(write)) continue;
-      const text = `${write.batch.name} puts ${key} under ${parentKey}, which is gone. It was not handed back.`;
+      const text = `${write.batch.name} puts ${key} under ${parentKey}, which is gone. It was not listed as unsaved.`;
       // Only a new row goes silently with its parent, and only if that has no trash.
       if (hasParentTrash || !write.batch.writes.some((each) => each.key === key && isRowId(each)))
         throw violation(11, text);
@@ -183,14 +186,14 @@ export class Work {
     }
   }
 
-  /** The library deletes no row by itself, neither an orphan nor a duplicate, unless it has handed that row back. */
+  /** The library deletes no row by itself, neither an orphan nor a duplicate, unless it has listed that row as unsaved. */
   checkRemoved(batches: readonly Batch[]): void {
     for (const batch of batches.filter((each) => !this.#batches.includes(each))) {
       const lost = batch.writes.find((write) => isRowId(write) && write.before !== NOTHING && write.after === NOTHING);
       if (lost !== undefined && !this.#wasListed(lost.key))
         throw violation(
           5,
-          `${batch.name} deletes ${lost.key}. No user has asked for that, and it was not handed back.`,
+          `${batch.name} deletes ${lost.key}. No user has asked for that, and it was not listed as unsaved.`,
         );
     }
   }
@@ -199,7 +202,7 @@ export class Work {
     return [...this.#items.keys()].some((item) => item.key === key && isOrphanReason(item.reason ?? ''));
   }
 
-  /** Without `device`, the space is gone from the device or closed for good, and so is the work that it handed back. */
+  /** Without `device`, the space is gone from the device or closed for good, and so is the work that it listed as unsaved. */
   async checkExpected(member: Store | Space, device: Store | Space | undefined): Promise<void> {
     if (device === undefined && this.#items.size > 0) return;
     for (const { what, isKept, isConfirmed } of this.#expectations)
@@ -211,7 +214,7 @@ export class Work {
   #lostOf(batch: Batch): Write | undefined {
     if (batch.isStored) return undefined;
     return batch.writes.find(
-      (write) => !(!batch.isRefused && this.#results.isReplaced(write)) && !this.#isHandedBackOrExempt(write),
+      (write) => !(!batch.isRefused && this.#results.isReplaced(write)) && !this.#isListedAsUnsavedOrExempt(write),
     );
   }
 
@@ -219,14 +222,14 @@ export class Work {
    * Whether the device has listed the write, or need not list it, as for a default. The lists fold successive writes of
    * a record, so the item of a later write of this device may stand for it.
    */
-  #isHandedBackOrExempt(write: Write): boolean {
+  #isListedAsUnsavedOrExempt(write: Write): boolean {
     if (isDefault(write)) return true;
     // Moving a share loses no work, and the mark of a take is listed with that take.
     if (isTransferPath(write.path) && !isAllowancePath(write.path)) return true;
     if (isDocument(write.path) && !isChunk(write)) {
       // A notice leaves out the markers, and the chunks that a compaction replaces.
       const chunk = write.batch.writes.find((other) => other.key === write.key && isChunk(other));
-      if (chunk !== undefined) return this.#isHandedBackOrExempt(chunk);
+      if (chunk !== undefined) return this.#isListedAsUnsavedOrExempt(chunk);
     }
     const own = this.#batches.flatMap(({ writes }) => writes.filter(({ path }) => path === write.path));
     const index = own.indexOf(write);
@@ -250,7 +253,7 @@ export class Work {
   }
 }
 
-/** Nobody has entered a default, so it is not handed back. */
+/** Nobody has entered a default, so it is not listed as unsaved. */
 const isDefault = ({ batch, entry }: Write): boolean =>
   entry.kind === 'live' && batch.isApplied && rankOf(entry.time) === DEFAULT;
 

@@ -66,7 +66,7 @@ test('closing an app while its storage is full for a long time is no failure, an
   expect(counts).toMatchObject({ closes: 1, 'batches accepted': 1 });
 });
 
-test('an addition to a stock need not be handed back if its own device has deleted the row', async () => {
+test('an addition to a stock need not be listed as unsaved if its own device has deleted the row', async () => {
   const story = { seed: 100_146, runs: 1, replay: [11, 16] };
   expect((await testBoard({ stocks: 'deleted', hasRules: false }, story)).counts).toMatchObject({ 'action relist': 2 });
 });

@@ -221,7 +221,7 @@ export class Slot<Space extends Loaded> {
     changed();
   }
 
-  /** Closes the space, and erases it if it is lost and has nothing to hand back. */
+  /** Closes the space, and erases it if it is lost and has nothing to list as unsaved. */
   async unload(): Promise<void> {
     const { loaded } = this;
     if (loaded === undefined) return;

@@ -45,7 +45,7 @@ export class Tallier {
     this.#countedAt = forgetCount;
     try {
       const turnedAway = node.delivery.isTurnedAway && { isTurnedAway: true as const };
-      return (this.#last = { state, unsent, ...handedBackIn(replica.engine.store, state), ...turnedAway });
+      return (this.#last = { state, unsent, ...listedAsUnsavedIn(replica.engine.store, state), ...turnedAway });
     } catch {
       // The storage reports its own failure.
       return (this.#last = undefined);
@@ -53,7 +53,7 @@ export class Tallier {
   }
 }
 
-export function handedBackIn(store: OrderedStore, state: Tally['state']): Omit<UnsavedCounts, 'unsent'> {
+export function listedAsUnsavedIn(store: OrderedStore, state: Tally['state']): Omit<UnsavedCounts, 'unsent'> {
   // While a space is held, a withheld write that no member has checked still counts as unsent.
   const withheld =
     state === 'held'

@@ -22,7 +22,7 @@
  * In the same way, it removes the children of a row with `~purged` once every holder has seen that flag.
  *
  * The member that first accepts a purge stores its clock (purge-clocks.ts). The purge removes only the events in that clock. A device's
- * later rows, edits, files and document changes stay, and that device hands them back.
+ * later rows, edits, files and document changes stay, and that device lists them as unsaved.
  */
 import { documentOf } from '../../../../crdts/documents/chunk-path.ts';
 import type { Clock } from '../../../../crdts/causality/clock.ts';
@@ -287,7 +287,7 @@ export class Purge {
     const map = mapOf(root);
     const seen = this.#seenBy(map);
     if (this.#hasId(root)) this.#erase(root, seen, true);
-    // A device has removed only what it had. The fields and files that are left are handed back by their devices.
+    // A device has removed only what it had. The fields and files that are left are listed as unsaved by their devices.
     else if (this.#isPurged(map)) this.#write(this.#removalsOfDocuments(seen.events, root));
     // The mark has met a delete without a trash. The orphans of that one are not ours to remove.
     else this.#write([removeRecord(map + TRASHED_SUFFIX)]);
@@ -325,7 +325,7 @@ export class Purge {
     const map = mapOf(row);
     this.#write([removeRecord(map + PURGED_SUFFIX)]);
     if (this.#hasId(row)) return;
-    // A restore that has arrived meanwhile stays, because its device has yet to hand it back.
+    // A restore that has arrived meanwhile stays, because its device has yet to list it as unsaved.
     if (this.#isMarked(mapOf(row))) this.#write([removeRecord(map + TRASHED_SUFFIX)]);
     this.#forget(map);
   }
@@ -347,7 +347,7 @@ export class Purge {
     }
   }
 
-  /** Unlike a delete, a purge spares a child whose cascading reference is not among `events`. Its device hands it back. */
+  /** Unlike a delete, a purge spares a child whose cascading reference is not among `events`. Its device lists it as unsaved. */
   *#seenChildren(events: Clock, referrer: Referrer, parentId: string): Generator<string, void> {
     const suffix = suffixOf(referrer.field.description.storedName, 'register');
     const isSeen = (id: string): boolean => {
@@ -398,7 +398,7 @@ export class Purge {
     const isLate = (entry: Entry): boolean => this.#isLate(seen.events, entry);
     const spare = (removal: Edit): Edit => this.#sparing(isLate, removal);
     const belongings = [...this.#removalsOfDocuments(seen.events, row), ...files.map(spare)];
-    // Without `~edited`, nobody would hand back or remove the values that are left.
+    // Without `~edited`, nobody would list or remove the values that are left.
     const isEdited = this.#space.host.entries(map + EDITED_SUFFIX).some(isLate);
     const fields = removalsUnder(this.#space.host, map)
       .filter(({ path }) => path !== flag && path !== map + ID_SUFFIX)

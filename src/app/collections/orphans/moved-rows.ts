@@ -7,7 +7,7 @@
  *     moved ──▶ copied ──the leaf is in sync, and lists nothing for the row──▶ removed
  *
  * The copy is made at the move, because the refusal and the removal arrive in either order, in parts, and in another tab. Later
- * edits of the row are handed back by themselves.
+ * edits of the row are listed as unsaved by themselves.
  */
 import { copiesIn, copyIn, isReturned, type StoredCopy, storedCopy } from '../../../api/store/space/moved-copies.ts';
 import { type Refusals, refusalsOf } from '../../../api/store/space/refusals.ts';

@@ -4,7 +4,7 @@
  * stored until it is dismissed, so the members keep the contents.
  *
  * An app may store a file before its row. If the leaf lacked the row at that time, only the row's tombstone shows that
- * it was deleted. The leaf may never see that before it is pruned, so it also hands back a file that has no row after a day.
+ * it was deleted. The leaf may never see that before it is pruned, so it also lists a file as unsaved if it has no row after a day.
  */
 import {
   endOfName,
@@ -82,7 +82,7 @@ export class OrphanFiles implements OrphanFinder {
     return reason === ORPHAN_FILE_REASON && this.#rowOf(key) !== undefined ? key : undefined;
   }
 
-  /** If the key has several files of this leaf, they are handed back one after the other. */
+  /** If the key has several files of this leaf, they are listed as unsaved one after the other. */
   find(key: string, wasFound: boolean): Orphan | undefined {
     const { definition, hub } = this.#table;
     this.undecided.delete(key);

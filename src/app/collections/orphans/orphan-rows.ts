@@ -55,7 +55,7 @@ export class OrphanRows implements OrphanFinder {
   /** Those that are still to be searched for references. */
   #unsearched = new Clock();
   readonly #saved: SavedReferences;
-  /** Saved references that are handed back all the same, once their parent is removed. */
+  /** Saved references that are listed as unsaved all the same, once their parent is removed. */
   readonly #late: SavedReferences;
   #isLateUnstored = false;
   /** By the id of the row: this leaf's references that lead to no row and are not saved. */
@@ -114,7 +114,7 @@ export class OrphanRows implements OrphanFinder {
       const isMissing = table.isMissing(reference.column, parent);
       const isInTrash = isMissing && table.isInTrash(reference.column, parent);
       const purger = isInTrash && !isSaved ? this.#purgerOf(reference, parent) : undefined;
-      // The user has purged the row with its parent. It must not be handed back while members erase the rows between them.
+      // The user has purged the row with its parent. It must not be listed as unsaved while members erase the rows between them.
       if (purger === 'self') this.#saved.events.add(entry.actor, entry.n);
       if (!isMissing || (isInTrash && purger !== 'other')) {
         this.hasNews ||= !isSaved;
@@ -204,7 +204,7 @@ export class OrphanRows implements OrphanFinder {
   }
 
   /**
-   * What was handed back stays listed if somebody else has removed the row. So does its note, since they may undo that.
+   * What was listed as unsaved stays listed if somebody else has removed the row. So does its note, since they may undo that.
    * The saved rows of the story above do not stay. A script, such as `spaces move`, may have removed their parent just before them.
    */
   staysListed(id: string, { name, reason }: Note): boolean {

@@ -1,5 +1,5 @@
 /**
- * Hands back the orphans of a leaf: its rows whose parent is missing (orphan-rows.ts), and its files and documents whose row is
+ * Lists as unsaved the orphans of a leaf: its rows whose parent is missing (orphan-rows.ts), and its files and documents whose row is
  * (orphan-files.ts, orphan-documents.ts). With rules, a member that already has the delete refuses them. This covers those that it accepted.
  *
  *     orphan ──all writes have a validation result──▶ listed ──the app dismisses it──▶ removed
@@ -44,7 +44,7 @@ export interface Orphan {
   /** The start of the ids of its refusals, in the format of `idOf`. It is the same in every tab. */
   readonly name: string;
   readonly reason: string;
-  /** Returns what is handed back: at least one record. */
+  /** Returns what is listed as unsaved: at least one record. */
   readonly records: () => OrphanRecord[];
   /** Absent if the orphan stays stored after it is dismissed. */
   readonly removal?: (host: Host<unknown>) => Edit[];

@@ -1,4 +1,4 @@
-/** Reads the stored values of a row in the form in which they are handed back. That leaves out its position and its stocks. */
+/** Reads the stored values of a row in the form in which they are listed as unsaved. That leaves out its position and its stocks. */
 import { isPresent } from '../../../../crdts/handles/host.ts';
 import { endOfPrefix, parsePath, type Path } from '../../../../crdts/encoding/path.ts';
 import { NO_BYTES } from '../../../../crdts/records/record.ts';

@@ -3,7 +3,7 @@
  * parent was there. If such a parent is deleted later, the row goes with it like any other child. That is no lost work, even if
  * the delete has left the row behind, as an older version of the app does. orphan-rows.ts has the exceptions.
  *
- * The events are a clock, one for each collection in the local state. Without it, all orphans are handed back.
+ * The events are a clock, one for each collection in the local state. Without it, all orphans are listed as unsaved.
  *
  * A second clock has the *late* references: they were saved, but an offline device had already deleted a row above their parent.
  * orphan-documents.ts has such a clock too, for the chunks that refer to a row by their key.

@@ -227,7 +227,7 @@ export class RemoteRelations {
     const push = (operation: BatchOperation): void => checkSize(operations.push(operation));
     for (const [key, { collection, id }] of deleted) {
       push({ id, key, type: 'row', op: 'delete' });
-      // The documents and files of a row that is gone already are left to the leaf that hands them back.
+      // The documents and files of a row that is gone already are left to the leaf that lists them as unsaved.
       if (!exists) break;
       const { documents, files } = belongingKeysAt(key, collection);
       for (const document of documents) push({ key: document, op: 'delete' });

@@ -6,7 +6,7 @@
  * store is settled: it then has every cause of the edit, which includes the insert.
  *
  * A leaf finds its lost edits by these fields (src/core/replica/outcomes/lost-edits.ts). So a row with a leaf's values is left to
- * that leaf, which removes it once they are handed back. The leaf may never return, so this has a time limit.
+ * that leaf, which removes it once they are listed as unsaved. The leaf may never return, so this has a time limit.
  */
 import { removalsUnder } from '../../../../crdts/handles/host.ts';
 import type { Path } from '../../../../crdts/encoding/path.ts';
@@ -50,7 +50,7 @@ export class Leftovers {
   readonly #source: Source;
   /** The paths of the rows' maps. */
   readonly #maps = new Set<Path>();
-  /** The rows whose values this leaf is about to hand back. */
+  /** The rows whose values this leaf is about to list as unsaved. */
   readonly #unlisted = new Set<Path>();
   /** The rows with old values of other leaves, and whether their grace period is over. */
   readonly #old = new Map<Path, boolean>();

@@ -57,7 +57,7 @@ export function deleteRow(host: WritingHost, parts: Parts, id: string): Write {
 
 /** Deletes one row with its documents and files. It must run inside a batch. */
 export function eraseRow(host: WritingHost, table: Table, id: string, dependsOn: readonly Dot[]): void {
-  // The documents and files of a row that is gone already are handed back, and stay until they are dismissed (orphans.ts).
+  // The documents and files of a row that is gone already are listed as unsaved, and stay until they are dismissed (orphans.ts).
   const belongings = table.exists(id) ? belongingsOf(table.definition, id) : [];
   void deleteMap(host, table.pathOf(id), table.hub.source.isLeaf, dependsOn);
   for (const prefix of belongings) void host.removeUnder(prefix);

@@ -8,7 +8,7 @@
  * A delete writes only the register `~trashed`. The row is then missing for every reader (relations.ts), which hides all that
  * cascades from it. Nothing else changes, so whatever others do concurrently is still there after a restore.
  *
- * A restore writes false instead of removing the mark. If it meets a purge, that value is left over, and is handed back like any
+ * A restore writes false instead of removing the mark. If it meets a purge, that value is left over, and is listed as unsaved like any
  * edit of a deleted row.
  *
  * A device never removes children, because its view of them may be stale. It may also lack a part of a document. So it leaves `~purged` in place of the row, and members do

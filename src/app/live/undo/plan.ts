@@ -278,7 +278,7 @@ export class Plan {
       isSameValue(value, visible(path, entries, this.#nowMs)) &&
       (foreign.length > 0 || readsTheSame(path, before, entries, this.#nowMs));
     if (isThere) return { value, edits: [] };
-    // A row leaves the trash as it does by `restore`, with a new false. The undo is then handed back if a concurrent
+    // A row leaves the trash as it does by `restore`, with a new false. The undo is then listed as unsaved if a concurrent
     // purge has erased the row (../../collections/writing/trash.ts).
     if (isOutOfTrash(path, value)) return { value, edits: [setRegister(path, false, 0)] };
     return this.#outcomeOfWriting(path, value, foreign.length > 0 ? foreign : before);

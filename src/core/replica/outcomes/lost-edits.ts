@@ -1,5 +1,5 @@
 /**
- * Hands back a leaf's edits of a row that somebody else has deleted concurrently.
+ * Lists as unsaved a leaf's edits of a row that somebody else has deleted concurrently.
  *
  * A delete removes the values that it has seen. So the leaf's own values in a row with `~edited` and no `id` are exactly
  * the lost ones, whichever write reached a member first. Other replicas leave them to it (src/app/collections/writing/leftovers.ts).
@@ -164,7 +164,7 @@ export class LostEdits {
   #withAdditions(flag: LostEdit): LostEdit[] {
     const sums = new Map<Path, { readonly id: string; readonly amount: number }>();
     for (const { id, line, amount } of this.#additions.under(flag.path)) {
-      if (this.#outcomes.isHandedBack(eventsOf([{ id }]))) continue;
+      if (this.#outcomes.isListedAsUnsaved(eventsOf([{ id }]))) continue;
       sums.set(line, { id, amount: amount + (sums.get(line)?.amount ?? 0) });
     }
     const lines = Array.from(sums, ([path, { id, amount }]): LostEdit => {
@@ -212,7 +212,7 @@ export class LostEdits {
     // The refusal of an earlier addition has lowered the amount.
     const current = new Map(this.#ownEditsAt(map).map((edit) => [edit.id, edit]));
     const edits = (lostEditsAt(this.#core.engine.store, map) ?? []).filter(
-      (edit) => !this.#outcomes.isHandedBack(eventsOf([edit])),
+      (edit) => !this.#outcomes.isListedAsUnsaved(eventsOf([edit])),
     );
     const added = edits.filter(({ isListed }) => !isListed).map((edit) => current.get(edit.id) ?? edit);
     const sizes = new Map<string, number>();

@@ -1,5 +1,5 @@
 /**
- * Finds the entered values in the leftovers of a deleted row, and stores which of them a leaf hands back. lost-edits.ts
+ * Finds the entered values in the leftovers of a deleted row, and stores which of them a leaf lists as unsaved. lost-edits.ts
  * writes these keys. A collection reads them before it removes leftovers, in any tab.
  *
  *     h s l <path of the row's map> → checksum, then for each edit: is it listed, its path, its refused record

@@ -6,7 +6,7 @@
  *        ├──its notice arrives (refusal-inbox.ts)──▶ refused
  *        └──it is written off after a lost right (withholding.ts)──▶ withheld
  *
- * A member's clock alone does not tell, because it also contains the events that are *handed back*: refused or withheld.
+ * A member's clock alone does not tell, because it also contains the events that are *listed as unsaved*: refused or withheld.
  * Those are stored, and outlast a dismissal. Only the latest are kept, so an older batch may be `forgotten`. So is one
  * that was overwritten and sent without its history (src/core/sync/upload/unvalidated.ts).
  */
@@ -43,7 +43,7 @@ interface Stored {
 
 export class Outcomes {
   /**
-   * Edits of deleted rows that are about to be handed back, and during a download those whose delete may be on its way
+   * Edits of deleted rows that are about to be listed as unsaved, and during a download those whose delete may be on its way
    * (lost-edits.ts). They count as unsaved.
    */
   readonly unlisted = new Clock();
@@ -98,18 +98,18 @@ export class Outcomes {
   }
 
   /** Whether any of these events is known to be refused or withheld. It may not be reverted yet. */
-  isHandedBack(dots: Clock): boolean {
-    return !this.#handedBackAmong(dots).isEmpty;
+  isListedAsUnsaved(dots: Clock): boolean {
+    return !this.#listedAsUnsavedAmong(dots).isEmpty;
   }
 
   /** Returns those of these events on which no state rests, although members have them in their clocks. */
   withoutEffectAmong(dots: Clock): Clock {
-    const found = this.#handedBackAmong(dots);
+    const found = this.#listedAsUnsavedAmong(dots);
     if (this.#parts.history !== null) found.addAll(this.#parts.history.unvalidated.among(dots));
     return found;
   }
 
-  #handedBackAmong(dots: Clock): Clock {
+  #listedAsUnsavedAmong(dots: Clock): Clock {
     const { refused, withheld } = this.#stored;
     const found = dots.intersect(refused);
     found.addAll(dots.intersect(withheld));
@@ -128,7 +128,7 @@ export class Outcomes {
     return !dots.isEmpty && horizons.some(isBefore) && !this.#isHeld(dots) ? { type: 'forgotten' } : undefined;
   }
 
-  /** Nothing stays of a batch that was handed back, except an operation id and the totals of counters. */
+  /** Nothing stays of a batch that was listed as unsaved, except an operation id and the totals of counters. */
   #isHeld(dots: Clock): boolean {
     try {
       const held = this.#core.engine.walk(dots.clone(), SEARCHED_DOTS);

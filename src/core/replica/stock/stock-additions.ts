@@ -5,7 +5,7 @@
  * addition also writes the flag of its generation. If this leaf's dot is still on that flag after the delete, then the
  * delete has missed the last addition. Those that were unsaved when the last was written count as missed too:
  *
- *     add 10, saved │ add 3 and 2, offline │ the delete arrives, and the flag is still on     handed back: 3 + 2
+ *     add 10, saved │ add 3 and 2, offline │ the delete arrives, and the flag is still on     listed as unsaved: 3 + 2
  *
  * So each addition is stored until the leaf's dot leaves the flag, or until a later addition finds it saved.
  *
@@ -15,7 +15,7 @@
  * Both begin with a checksum. A corrupt addition is left out.
  *
  * Known limits: a delete that was made offline may also have missed saved additions, and any delete may have seen one whose
- * confirmation was on its way. Nothing is handed back once another write has replaced the leaf's dot, such as another
+ * confirmation was on its way. Nothing is listed as unsaved once another write has replaced the leaf's dot, such as another
  * replica's addition, or an insert of the row that has seen it.
  */
 import { type Reader, Writer } from '../../../../crdts/encoding/bytes.ts';
@@ -129,7 +129,7 @@ export class StockAdditions {
     const ids = ofKind(engine.read(rowMapOf(line) + ID_SUFFIX).entries, 'live');
     // The undo of a take raises a line without writing the flag, and is no addition.
     if (!ofKind(engine.read(flag).entries, 'live').some(isInBatch)) return;
-    // An insert outlives a delete that has missed it, so it is never handed back.
+    // An insert outlives a delete that has missed it, so it is never listed as unsaved.
     if (ids.some(isInBatch)) return;
 
     const rowId = nameAt(line, 0).split('/').at(-1);
@@ -139,7 +139,7 @@ export class StockAdditions {
       amount: totalOf(later) - totalOf(earlier),
       wasInRow: ids.some(({ body }) => decodeValue(body) === rowId),
     };
-    // A follower tab may add after the delete has arrived. The saved additions are then about to be handed back.
+    // A follower tab may add after the delete has arrived. The saved additions are then about to be listed as unsaved.
     const isInDeletedRow = ids.length === 0 && lostEditsAt(engine.store, rowMapOf(line)) !== null;
     if (!isInDeletedRow) this.#forget(flag, (id) => timeOf(id) <= this.#savedTime);
     engine.store.put(ADDITIONS + flag + addition.id, encodeAddition(addition));

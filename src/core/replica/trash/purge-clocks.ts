@@ -1,6 +1,6 @@
 /**
  * Records which events each purge has seen (src/api/store/features/trash-purge.ts). A purge may wait for days, and any member may
- * continue it. Without this, it would erase the work that has arrived meanwhile, and no device could hand that back.
+ * continue it. Without this, it would erase the work that has arrived meanwhile, and no device could list that as unsaved.
  *
  * The member at which a flag `~purged` enters the cluster stores its clock in the same batch. These are system records, so all
  * holders have them and no leaf does.

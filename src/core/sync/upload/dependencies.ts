@@ -4,7 +4,7 @@
  *     +500 (refused), undo: −500      the undo must be refused too
  *
  * The upload sends a dependent batch once the earlier ones have their outcomes, and marks it if one that it depends on
- * was handed back (upload.ts). So members need no memory of refusals, and the two batches may go to different ones.
+ * was listed as unsaved (upload.ts). So members need no memory of refusals, and the two batches may go to different ones.
  *
  * An event that the history has dropped gets no validation result, and nothing tells which batch it was part of. A batch that
  * depends on one therefore depends on all unsent events before the overflow.

@@ -35,7 +35,7 @@ export interface Batch {
   readonly to: number;
   /** The records of some events are missing, because the leaf's token has stopped allowing them. */
   readonly isSplit: boolean;
-  /** It depends on a batch that was handed back (dependencies.ts), so the member refuses it too. */
+  /** It depends on a batch that was listed as unsaved (dependencies.ts), so the member refuses it too. */
   readonly dependsOnRefused?: true;
   readonly records: readonly SentRecord[];
 }

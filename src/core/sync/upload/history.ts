@@ -76,7 +76,7 @@ export class History {
   readonly runs: OwnRuns;
   readonly confirmed: ConfirmedState;
   /** Set by the leaf's role: whether this event is known to be refused or withheld. */
-  isHandedBack: (dot: Dot) => boolean = () => false;
+  isListedAsUnsaved: (dot: Dot) => boolean = () => false;
   readonly dependencies: Dependencies;
   readonly unvalidated: Unvalidated;
   readonly overwrites = new Overwrites();
@@ -266,7 +266,7 @@ export class History {
     });
     const payloads = new Map<string, Uint8Array>();
     for (const event of found) {
-      if (event !== null && (!confirmed.isPending(event.by) || this.isHandedBack(event.entry))) continue;
+      if (event !== null && (!confirmed.isPending(event.by) || this.isListedAsUnsaved(event.entry))) continue;
       const entry = event && this.entryOf(event, payloads);
       if (event === null || entry === null) return confirmed.giveUp();
       confirmed.keep(event.path, entry, event.by);

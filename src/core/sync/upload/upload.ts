@@ -47,7 +47,7 @@ export interface Uploads {
   readonly history: History;
   readonly features: UploadFeatures;
   /** See src/core/replica/outcomes/outcomes.ts. */
-  readonly outcomes: { isHandedBack(dots: Clock): boolean; awaitsRefusal(member: string): boolean };
+  readonly outcomes: { isListedAsUnsaved(dots: Clock): boolean; awaitsRefusal(member: string): boolean };
   /** The link to the member that validates the leaf's writes. */
   validatingLink: Link | null;
 }
@@ -232,7 +232,7 @@ export class Upload {
     const first = { actor: batch.actor, n: batch.from };
     const earlier = history.dependencies.of(first)?.earlier;
     if (earlier === undefined) return batch;
-    if (outcomes.isHandedBack(earlier)) return { ...batch, dependsOnRefused: true };
+    if (outcomes.isListedAsUnsaved(earlier)) return { ...batch, dependsOnRefused: true };
     const isLacking = !peer.contains(earlier);
     const mayRefuse = info?.appliesRules === true || this.#hasMarked;
     if (mayRefuse && isLacking && (writer.batches.length > 0 || !this.#outbox.isEmpty)) return null;
@@ -257,7 +257,7 @@ export class Upload {
     const { history, outcomes } = this.#uploads;
     const gap = (this.#gap = waitFor(position, this.#gap, nowMs));
     const isValidated = this.#link.info?.appliesRules === true;
-    const mayBeSent = history.mayBeSent(position) || outcomes.isHandedBack(clockOf([position]));
+    const mayBeSent = history.mayBeSent(position) || outcomes.isListedAsUnsaved(clockOf([position]));
     if (isValidated && (nowMs < gap.sinceMs + UPLOAD_STALL_MS || !this.#outbox.isEmpty))
       this.dueMs = this.#retryMs = nowMs + RETRY_MS_MIN;
     else if (isValidated && mayBeSent && this.#askedGap !== gap) {

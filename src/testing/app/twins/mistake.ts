@@ -1,7 +1,7 @@
 /**
  * The event of law 16: an offline user moves a row to the trash, and undoes that at once.
  *
- * The undo is a restore, which beats an earlier delete and is handed back after a purge. Both are intended. So the user leaves alone
+ * The undo is a restore, which beats an earlier delete and is listed as unsaved after a purge. Both are intended. So the user leaves alone
  * the rows that another replica has deleted or restored meanwhile, by themselves or with a parent.
  */
 import { keyPrefix, type Path, typed } from '../../../../crdts/encoding/path.ts';

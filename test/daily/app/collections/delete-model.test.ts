@@ -181,12 +181,13 @@ async function playAll(group: readonly Story[], hasTrash: boolean, hasRules: boo
   }
   for (const [at, story] of group.entries()) {
     const { shown } = onMember[at]!;
-    // One user's project can hold the name that the other's undo needs. That undo is refused, and its rows are handed back.
+    // One user's project can hold the name that the other's undo needs. That undo is refused, and its rows are listed as unsaved.
     const isNameShared = story.turns.every((turn) => turn.includes('move to own'));
-    const isHandedBack = (row: string): boolean => isNameShared && boards.some((own) => own[at]!.clashing.has(row));
+    const isListedAsUnsaved = (row: string): boolean =>
+      isNameShared && boards.some((own) => own[at]!.clashing.has(row));
     const lost = story.turns.flat().includes('purge old')
       ? []
-      : [...FIRST_ROWS.keys()].filter((row) => !shown.has(row) && !isHandedBack(row));
+      : [...FIRST_ROWS.keys()].filter((row) => !shown.has(row) && !isListedAsUnsaved(row));
     if (lost.length === 0) continue;
     const mayMeetF154 = !hasTrash && isNameShared && story.turns.flat().includes('delete task');
     if (mayMeetF154 && lost.every((row) => boards.some((own) => own[at]!.listed.has(row)))) excuse('F154');
@@ -256,7 +257,7 @@ test.each([true, false])('undoing a restore and its delete beats a concurrent de
   expect(await playAll(group, true, hasRules)).toEqual([]);
 });
 
-test("the undo of a delete is handed back while another user's project has its name", async () => {
+test("the undo of a delete is listed as unsaved while another user's project has its name", async () => {
   const story: Story = {
     turns: [
       ['move to own', 'delete own'],

@@ -1,4 +1,4 @@
-/** An edit that meets the delete of its row is handed back, once, and nothing else is. */
+/** An edit that meets the delete of its row is listed as unsaved, once, and nothing else is. */
 import 'fake-indexeddb/auto';
 import { describe, expect, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
@@ -226,7 +226,7 @@ describe.each(['a member', 'Node', 'a follower tab', 'HTTP'])('before its writer
     return { hub, ann, client, rows, openOnline };
   }
 
-  test('a second delete leaves the edit to be handed back', async () => {
+  test('a second delete leaves the edit to be listed as unsaved', async () => {
     const { ann, rows, openOnline } = await hideEdit();
     await rows.delete('a');
     await ann.synced();
@@ -326,7 +326,7 @@ test('a delete in slices never shows the row as a problem', async () => {
   expect(problems).toEqual([]);
 });
 
-test('rules keep out orphans and double names, and all that work is handed back', async () => {
+test('rules keep out orphans and double names, and all that work is listed as unsaved', async () => {
   const { hub, ann, proxy, reconnect } = await setUp([
     rowRules(projects, {
       update: yes,

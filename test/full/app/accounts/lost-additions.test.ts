@@ -74,16 +74,19 @@ test('the additions of several offline runs are one item, without the saved ones
 test.each([
   ['add', 2],
   ['recount', 7],
-] as const)("a handle's %s is handed back too, and does not return once it is dismissed", async (name, amount) => {
-  const { member, start } = await openShop();
-  await start('online');
-  await (await start('offline')).products.stock('pot', 'left')[name](amount);
-  await member.products.delete('pot');
-  const till = await start('online');
-  expect(till.listed()).toEqual([lost(2)]);
-  await till.refused.dismiss(till.refused.get()[0]!.id);
-  expect((await start('online')).listed()).toEqual([]);
-});
+] as const)(
+  "a handle's %s is listed as unsaved too, and does not return once it is dismissed",
+  async (name, amount) => {
+    const { member, start } = await openShop();
+    await start('online');
+    await (await start('offline')).products.stock('pot', 'left')[name](amount);
+    await member.products.delete('pot');
+    const till = await start('online');
+    expect(till.listed()).toEqual([lost(2)]);
+    await till.refused.dismiss(till.refused.get()[0]!.id);
+    expect((await start('online')).listed()).toEqual([]);
+  },
+);
 
 test('an addition that the delete has seen is not listed, although another edit is', async () => {
   const { member, start } = await openShop();

@@ -1,4 +1,4 @@
-/** A document whose row is deleted or purged concurrently: who hands it back, and when it is removed. */
+/** A document whose row is deleted or purged concurrently: who lists it as unsaved, and when it is removed. */
 import 'fake-indexeddb/auto';
 import { afterEach, expect, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
@@ -42,7 +42,7 @@ async function type(store: Store, word: string, at = BODY): Promise<void> {
 }
 
 const listedOn = (store: Store) => refusedActions(store, [tasks]).get();
-const handedBack = (store: Store, at = BODY) => refusedDocument(store, at)?.getText('text').toJSON();
+const listedAsUnsaved = (store: Store, at = BODY) => refusedDocument(store, at)?.getText('text').toJSON();
 const dismissOn = (store: Store) => refusedActions(store, [tasks]).dismiss(listedOn(store)[0]!.id);
 const isEmpty = (store: Store): boolean => [...store.keys()].length === 0;
 
@@ -84,14 +84,14 @@ test.each(['Node', 'a follower tab'])(
     await until(() => listedOn(ann).length > 0);
     const owner = { collection: 'tasks', prefix: '', id: 'a', name: 'body' };
     expect(listedOn(ann)).toMatchObject([{ documents: [{ key: BODY, kind: 'edit', owner }], missingCount: 0 }]);
-    expect([handedBack(ann), listedOn(bob), hers.get('a')]).toEqual(['Tea and cake', [], undefined]);
+    expect([listedAsUnsaved(ann), listedOn(bob), hers.get('a')]).toEqual(['Tea and cake', [], undefined]);
     await dismissOn(ann);
     await until(() => isEmpty(member) && isEmpty(ann));
     expect(listedOn(ann)).toEqual([]);
   },
 );
 
-test('an edit that reaches the member before the delete is handed back too', async () => {
+test('an edit that reaches the member before the delete is listed as unsaved too', async () => {
   const { member, proxy, bob, openUser } = await setUp();
   const ann = await openUser('ann');
   proxy.cut();
@@ -100,7 +100,7 @@ test('an edit that reaches the member before the delete is handed back too', asy
   await bob.synced();
   proxy.mend();
   await until(() => listedOn(bob).length > 0);
-  expect(handedBack(bob)).toBe('Tea and cake');
+  expect(listedAsUnsaved(bob)).toBe('Tea and cake');
   await bob.synced();
   await dismissOn(bob);
   await until(() => isEmpty(member));
@@ -124,7 +124,7 @@ test('a device that gets the delete before it uses the collection needs no tombs
   await until(() => !ann.has('tasks/a'));
   const hers = collection(ann, tasks);
   await until(() => listedOn(ann).length > 0);
-  expect([handedBack(ann), hers.get('a')]).toEqual(['Tea and cake', undefined]);
+  expect([listedAsUnsaved(ann), hers.get('a')]).toEqual(['Tea and cake', undefined]);
 });
 
 test.each(['edit', 'delete'])('with rules, the editor gets one item if the %s arrives first', async (first) => {
@@ -148,22 +148,25 @@ test.each(['edit', 'delete'])('with rules, the editor gets one item if the %s ar
   });
 });
 
-test.each(['in the app', 'over HTTP'])('a repeated delete %s leaves a document that is handed back', async (how) => {
-  const { member, proxy, bob, openUser, remove } = await setUp();
-  const ann = await openUser('ann');
-  proxy.cut();
-  await type(ann, ' and cake');
-  await remove();
-  proxy.mend();
-  await until(() => listedOn(ann).length > 0 && handedBack(ann) === 'Tea and cake' && bob.has(BODY));
-  if (how === 'in the app') await collection(bob, tasks).delete('a');
-  else {
-    const catalog = new Catalog([{ description: outlineOf(tasks) }]);
-    const deleted = new Map([['tasks/a', { collection: catalog.collection('tasks')!, id: 'a' }]]);
-    await member.batch(() => writeCascade(hostOf(member), { deleted, cleared: () => [] }));
-  }
-  expect([bob.has(BODY), member.has(BODY)]).toEqual([true, true]);
-});
+test.each(['in the app', 'over HTTP'])(
+  'a repeated delete %s leaves a document that is listed as unsaved',
+  async (how) => {
+    const { member, proxy, bob, openUser, remove } = await setUp();
+    const ann = await openUser('ann');
+    proxy.cut();
+    await type(ann, ' and cake');
+    await remove();
+    proxy.mend();
+    await until(() => listedOn(ann).length > 0 && listedAsUnsaved(ann) === 'Tea and cake' && bob.has(BODY));
+    if (how === 'in the app') await collection(bob, tasks).delete('a');
+    else {
+      const catalog = new Catalog([{ description: outlineOf(tasks) }]);
+      const deleted = new Map([['tasks/a', { collection: catalog.collection('tasks')!, id: 'a' }]]);
+      await member.batch(() => writeCascade(hostOf(member), { deleted, cleared: () => [] }));
+    }
+    expect([bob.has(BODY), member.has(BODY)]).toEqual([true, true]);
+  },
+);
 
 /** Returns the keys of the listed documents, once the device has looked at all earlier ones. */
 async function listedKeysOn(store: Store): Promise<string[]> {
@@ -217,7 +220,7 @@ test("dismissing removes a member's chunks, although its node record arrived aft
   const spy = vi.spyOn(engine, 'records');
   spy.mockImplementation((start, end, ...rest) => records(start, start === NODES ? start : end, ...rest));
   proxy.mend();
-  await until(() => listedOn(ann).length > 0 && handedBack(ann)?.includes('Milk') === true);
+  await until(() => listedOn(ann).length > 0 && listedAsUnsaved(ann)?.includes('Milk') === true);
   spy.mockRestore();
   await ann.synced();
   await dismissOn(ann);
@@ -244,12 +247,12 @@ test('one editor does not remove what another has yet to get back', async () => 
   await Promise.all([type(ann, ' and cake'), type(cat, ' and milk')]);
   await remove();
   proxy.mend();
-  await until(() => [ann, cat].every((each) => handedBack(each)?.length === 'Tea and cake and milk'.length));
+  await until(() => [ann, cat].every((each) => listedAsUnsaved(each)?.length === 'Tea and cake and milk'.length));
   for (const each of [ann, cat, ann]) await each.synced();
   await dismissOn(ann);
   await collection(ann, tasks).insert({ id: 'probe' });
   await until(() => cat.has('tasks/probe'));
-  expect([listedOn(ann), handedBack(cat), member.has(BODY)]).toEqual([[], expect.stringContaining('milk'), true]);
+  expect([listedOn(ann), listedAsUnsaved(cat), member.has(BODY)]).toEqual([[], expect.stringContaining('milk'), true]);
 });
 
 test('a document that is written before its row waits a day for it', async () => {
@@ -266,7 +269,7 @@ test('a document that is written before its row waits a day for it', async () =>
   const realNow = Date.now;
   vi.spyOn(Date, 'now').mockImplementation(() => realNow() + DAY_MS);
   await until(() => listedOn(ann).length === 2);
-  expect([handedBack(ann, 'tasks/new/body'), member.has('tasks/new/body')]).toEqual(['Draft', true]);
+  expect([listedAsUnsaved(ann, 'tasks/new/body'), member.has('tasks/new/body')]).toEqual(['Draft', true]);
 });
 
 test.each(['projects/p/body', 'notes/n/body'])('a purge that waits leaves a late edit of %s', async (at) => {
@@ -299,7 +302,7 @@ test.each(['projects/p/body', 'notes/n/body'])('a purge that waits leaves a late
   ann = await openAnn();
   collection(ann, projects);
   await until(() => listedOn(ann).length > 0);
-  expect([handedBack(ann, at), listedOn(bob)]).toEqual(['Tea and cake', []]);
+  expect([listedAsUnsaved(ann, at), listedOn(bob)]).toEqual(['Tea and cake', []]);
   await dismissOn(ann);
   await until(() => isEmpty(member));
 });

@@ -1,4 +1,4 @@
-/** A file whose row is deleted concurrently: who hands it back, and when it is removed. */
+/** A file whose row is deleted concurrently: who lists it as unsaved, and when it is removed. */
 import 'fake-indexeddb/auto';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
@@ -96,7 +96,7 @@ describe.each([
   ['no rules', undefined],
   ['rules', RULES],
 ])('with %s', (_, validate) => {
-  test.each(PLACES)('a file of a deleted row is handed back in %s, and removed when dismissed', async (place) => {
+  test.each(PLACES)('a file of a deleted row is listed as unsaved in %s, and removed when dismissed', async (place) => {
     const { hub, ann, bob, deleteDuring } = await setUp({ validate, place });
     const file = await deleteDuring(() => attach(ann));
     await lists(ann, [FILE]);
@@ -137,22 +137,25 @@ describe.each([
     expect([await read(cy), listedOn(cy).length, listedOn(ann)]).toEqual(['Due', 1, []]);
   });
 
-  test.each(['ann', 'bob'] as const)('a waiting upload is handed back once if %s deletes its row', async (user) => {
-    const { proxy, ...stores } = await setUp({ validate, place: 'a follower tab', away: 'ann' });
-    const { ann, bob } = stores;
-    proxy.cut();
-    const { file } = await filesOf(ann).put(FILE, new Blob(['Paid']));
-    const history = undoHistory(stores[user]);
-    await collection(stores[user], tasks).delete('a');
-    await bob.synced();
-    proxy.mend();
-    const handedBack = async (): Promise<unknown[]> =>
-      [...listedOn(ann), ...(await filesOf(ann).withheld())].map((each) => each.file);
-    await eventually(async () => expect(await handedBack()).toEqual([file]));
-    expect(await read(ann, file)).toBe('Paid');
-    await history.undo();
-    await eventually(async () => expect([await handedBack(), await read(bob)]).toEqual([[], 'Paid']));
-  });
+  test.each(['ann', 'bob'] as const)(
+    'a waiting upload is listed as unsaved once if %s deletes its row',
+    async (user) => {
+      const { proxy, ...stores } = await setUp({ validate, place: 'a follower tab', away: 'ann' });
+      const { ann, bob } = stores;
+      proxy.cut();
+      const { file } = await filesOf(ann).put(FILE, new Blob(['Paid']));
+      const history = undoHistory(stores[user]);
+      await collection(stores[user], tasks).delete('a');
+      await bob.synced();
+      proxy.mend();
+      const listedAsUnsaved = async (): Promise<unknown[]> =>
+        [...listedOn(ann), ...(await filesOf(ann).withheld())].map((each) => each.file);
+      await eventually(async () => expect(await listedAsUnsaved()).toEqual([file]));
+      expect(await read(ann, file)).toBe('Paid');
+      await history.undo();
+      await eventually(async () => expect([await listedAsUnsaved(), await read(bob)]).toEqual([[], 'Paid']));
+    },
+  );
 });
 
 test('a dismissal takes effect when the collection is next used', async () => {
@@ -193,7 +196,7 @@ describe('a file whose device has seen neither the row nor its tombstone', () =>
     vi.spyOn(Date, 'now').mockImplementation(() => now() + DAY_MS);
   };
 
-  test.each(PLACES)('is handed back after a day in %s, until the row returns', async (place) => {
+  test.each(PLACES)('is listed as unsaved after a day in %s, until the row returns', async (place) => {
     const { hub, ann, bob, openAnn, deleteDuring } = await setUp({ place });
     await attach(ann, LATE);
     await ann.close();
@@ -213,7 +216,7 @@ describe('a file whose device has seen neither the row nor its tombstone', () =>
     await lists(again, []);
   });
 
-  test('is not handed back while the device is offline, because the row may be on a member', async () => {
+  test('is not listed as unsaved while the device is offline, because the row may be on a member', async () => {
     const { ann, bob, proxy } = await setUp({ away: 'ann' });
     for (const at of [LATE, 'tasks/never/files/f']) await attach(ann, at);
     await ann.synced();
@@ -243,7 +246,7 @@ test('a file is not listed if its row may not be read', async () => {
   expect([...again.keys()]).toEqual([FILE, 'tasks/b/files/f']);
 });
 
-test('deleting the row again leaves a file that is handed back', async () => {
+test('deleting the row again leaves a file that is listed as unsaved', async () => {
   const { hub, ann, bob, deleteDuring } = await setUp();
   await deleteDuring(() => attach(ann));
   await lists(ann, [FILE]);

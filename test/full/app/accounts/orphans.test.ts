@@ -1,4 +1,4 @@
-/** References and unique fields across replicas: what each shows, what rules allow, and what is handed back. */
+/** References and unique fields across replicas: what each shows, what rules allow, and what is listed as unsaved. */
 import 'fake-indexeddb/auto';
 import { describe, expect, test } from 'vitest';
 import { WebSocket } from 'ws';
@@ -117,7 +117,7 @@ describe.each([
 ])('with %s', (_, validate) => {
   describe.each(['ann', 'bob'] as const)('and %s offline', (away) => {
     test.each(['Node', 'a follower tab', 'a named space'])(
-      'a comment on a deleted task is handed back in %s',
+      'a comment on a deleted task is listed as unsaved in %s',
       async (place) => {
         const { hub, ann, bob, proxy } = await setUp(validate, away, place);
         const stores = [hub, ann, bob];
@@ -181,7 +181,7 @@ test('an orphan is found after a restart, and leaves the list when its task retu
   await until(() => listedOn(again).length === 0 && [hub, again, bob].every((store) => shownOn(store) === 1));
 });
 
-test('the comment on an orphan is handed back once that is dismissed, although the leaf was in sync meanwhile', async () => {
+test('the comment on an orphan is listed as unsaved once that is dismissed, although the leaf was in sync meanwhile', async () => {
   const { ann, bob, proxy } = await setUp(undefined, 'ann');
   proxy.cut();
   await collection(ann, tasks).insert({ id: 'b', above: 'a' });
@@ -199,7 +199,7 @@ test('the comment on an orphan is handed back once that is dismissed, although t
   await until(() => listedOn(ann)[0]?.['task'] === 'b');
 });
 
-test('a saved comment is handed back after its task, if an offline delete above that came first', async () => {
+test('a saved comment is listed as unsaved after its task, if an offline delete above that came first', async () => {
   const { ann, bob, proxy, openAnn } = await setUp(undefined, 'bob');
   const hasNote = (kind: string): boolean =>
     refusalsOf(hostOf(ann).context)

@@ -1,4 +1,4 @@
-/** Refused work is handed back whole, once per action, and before the store says that it is saved. */
+/** Refused work is listed as unsaved whole, once per action, and before the store says that it is saved. */
 import { expect, test } from 'vitest';
 import { endOfPrefix } from '../../../../crdts/encoding/path.ts';
 import { liveEntries } from '../../../../crdts/records/record.ts';

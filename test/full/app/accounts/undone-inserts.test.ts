@@ -1,4 +1,4 @@
-/** The undo of an insert erases the row, also in a collection with a trash. What others have saved under it meanwhile is handed back. */
+/** The undo of an insert erases the row, also in a collection with a trash. What others have saved under it meanwhile is listed as unsaved. */
 import { describe, expect, test } from 'vitest';
 import * as Y from 'yjs';
 import { hostOf } from '../../../../crdts/handles/host-owner.ts';

@@ -114,7 +114,7 @@ describe.each([false, true])('with rules: %s', (hasRules) => {
   });
 });
 
-test('a refused insert stores nothing, and hands back only what was entered', async () => {
+test('a refused insert stores nothing, and lists as unsaved only what was entered', async () => {
   const { member, ann, lock, settle } = await setUp(true);
   lock.isOn = true;
   await rowsOf(ann).insert({ id: 'a', mood: 4 });

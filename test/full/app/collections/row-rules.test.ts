@@ -264,7 +264,7 @@ test('an edit after a refused insert names that as a possible cause', async () =
   expect(await reasonsOf(ann)).toContain('Not your name.');
 });
 
-test('an edit that meets a delete is handed back, and a second delete is allowed', async () => {
+test('an edit that meets a delete is listed as unsaved, and a second delete is allowed', async () => {
   const member = await withRow();
   await collection(member, todos).insert({ id: 'b', title: 'Tea', author: 'ann' });
   const write = async (leaf: Store): Promise<void> => {

@@ -124,7 +124,7 @@ describe.each([false, true])('with rules: %s', (hasRules) => {
     expectNoRefusals();
   });
 
-  test('a delete by the later device hands back the edits that it has not seen', async () => {
+  test('a delete by the later device lists as unsaved the edits that it has not seen', async () => {
     const { ann, bob, denied, settle, expectNoRefusals } = await setUp(hasRules);
     denied.add('ann delete');
     await start(bob);

@@ -198,7 +198,7 @@ describe.each(['with', 'without'])('in one store, %s its indexes', (how) => {
   });
 });
 
-test('rows that their device has purged before it synced are not handed back', async () => {
+test('rows that their device has purged before it synced are not listed as unsaved', async () => {
   const { member, proxy, ann } = await setUp(undefined, 0);
   const { projects, tasks, comments } = tablesOf(ann);
   tablesOf(member);
@@ -296,7 +296,7 @@ describe.each([
     expect([his.tasks.get('t0')?.title, member.has('projects/p/body'), listedOn(ann)]).toEqual(['Mate', true, []]);
   });
 
-  test.each(['tasks', 'comments'])('one of the %s that arrives during a purge is handed back', async (name) => {
+  test.each(['tasks', 'comments'])('one of the %s that arrives during a purge is listed as unsaved', async (name) => {
     const { member, proxy, ann, bob } = await setUp(validate, 150);
     const [hers, his] = [tablesOf(ann), tablesOf(bob)];
     tablesOf(member);
@@ -966,7 +966,7 @@ describe('after the retention', () => {
     await until(() => !store.has('u/projects/p'));
   });
 
-  test('a restore that arrives during a purge stays, so that its device can hand it back', async () => {
+  test('a restore that arrives during a purge stays, so that its device can list it as unsaved', async () => {
     const store = await openStore();
     await fill(store);
     tablesOf(store);

@@ -51,7 +51,7 @@ describe.each(Object.entries(LIBRARIES))('%s', (name, library) => {
   }
 
   test.each([undefined, 'team:7'])(
-    'an editor is told, later typing is handed back, and a new editor saves, in space %s',
+    'an editor is told, later typing is listed as unsaved, and a new editor saves, in space %s',
     async (space) => {
       const { arm, device } = await cluster(space);
       const ann = await device();
@@ -105,7 +105,7 @@ describe.each(Object.entries(LIBRARIES))('%s', (name, library) => {
     expect([refusedActions(ann).get(), read(ann)]).toEqual([[], ['one two ', false]]);
   });
 
-  test('offline edits are handed back when the user has become read-only', async () => {
+  test('offline edits are listed as unsaved when the user has become read-only', async () => {
     const key = generateKey();
     const dir = temporaryDir();
     const writer = await openStore({ dir, role: 'leaf', token: issueToken(key, { user: 'ann', write: [''] }) });

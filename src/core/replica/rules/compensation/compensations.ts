@@ -135,7 +135,7 @@ export class Compensations {
   discard(changes: readonly Change[]): void {
     for (const { path, before, added } of changes) {
       // This `~edited` flag has replaced that of an edit, so it stays. A leaf needs the flag to find the edit that it
-      // must hand back.
+      // must list as unsaved.
       if (path.endsWith(EDITED_SUFFIX) && ofKind(before, 'live').length > 0) continue;
       if (!isCounter(path)) this.#parts.write(replaceChunks(path, namesOf(added)));
       else this.#parts.write(ofKind(before, 'live').length === 0 ? resetCounter(path) : removeChains(path, added));
