@@ -29,7 +29,7 @@ import {
   hasEnded,
   OWNER,
 } from './server/callers.ts';
-import { OPERATION_HEADER } from './demands.ts';
+import { OPERATION_HEADER } from './consistency-options.ts';
 import { namesIntoPath } from './path-names.ts';
 import { type Reply, replyOf } from './reply.ts';
 import {

@@ -28,7 +28,7 @@ export interface Written {
 }
 
 /** Validated write options. */
-export interface Demand {
+export interface ResolvedWriteOptions {
   readonly w?: Level | undefined;
   readonly timeoutMs?: number | undefined;
   readonly signal?: AbortSignal | undefined;
@@ -56,8 +56,8 @@ export interface ApiHost extends Host<Writes> {
 /** The host of a running store or space. Each write may have its own options. */
 export interface RunningHost extends ApiHost {
   check: NonNullable<Host<Write>['check']>;
-  write(edits: readonly Edit[], demand?: Demand): Write;
-  removeUnder(prefix: Path, demand?: Demand): Write;
+  write(edits: readonly Edit[], writeOptions?: ResolvedWriteOptions): Write;
+  removeUnder(prefix: Path, writeOptions?: ResolvedWriteOptions): Write;
 }
 
 interface StockTurns {

@@ -35,7 +35,7 @@ import type { Write } from '../../runtime/node/write.ts';
 import { requiredCount } from '../../core/quorum/levels.ts';
 import { Drafting } from '../../api/store/space/drafting.ts';
 import type { SpaceContext } from '../../api/store/space/context.ts';
-import type { Demand } from '../../api/types/hosts.ts';
+import type { ResolvedWriteOptions } from '../../api/types/hosts.ts';
 import type { WritingHost } from '../../api/store/space/store-host.ts';
 import { renamed, runsOf, type UndoLineage } from '../../api/store/space/undo-lineage.ts';
 import { batchNumberOf, isProvisional, provisionalDot } from '../../api/store/space/provisional.ts';
@@ -67,7 +67,7 @@ export class Following implements WritingHost, Successor {
   /** Posts a message to whichever tab leads. The message is lost if no tab does. */
   readonly #send: (message: ToLeader) => void;
   /** The options of a write that specifies none. */
-  readonly #demand: Demand;
+  readonly #writeOptions: ResolvedWriteOptions;
   /** The state that this tab's handles and live values share, wherever the store is. */
   readonly #context: SpaceContext;
   /** The number of members, as last reported by the leader. Null while it is unknown. */
@@ -111,10 +111,15 @@ export class Following implements WritingHost, Successor {
   /** Set for good by `end`. All later writes and calls fail with it. */
   #endError: HearsayError | undefined;
 
-  /** `demand` is the default for writes that specify none. */
-  constructor(tab: string, demand: Demand, context: SpaceContext, send: (message: ToLeader) => void) {
+  /** `writeOptions` is the default for writes that specify none. */
+  constructor(
+    tab: string,
+    writeOptions: ResolvedWriteOptions,
+    context: SpaceContext,
+    send: (message: ToLeader) => void,
+  ) {
     this.#context = context;
-    this.#demand = demand;
+    this.#writeOptions = writeOptions;
     this.#tab = tab;
     this.#send = send;
     this.#calls = new PendingCalls(tab, send);
@@ -194,20 +199,20 @@ export class Following implements WritingHost, Successor {
 
   // ---------------------------------------------------------------- writing
 
-  write(edits: readonly Edit[], demand: Demand = this.#demand): Write {
-    if (this.#batch === null) return this.#placeOrder(edits, edits.map(intentOf), demand);
+  write(edits: readonly Edit[], writeOptions: ResolvedWriteOptions = this.#writeOptions): Write {
+    if (this.#batch === null) return this.#placeOrder(edits, edits.map(intentOf), writeOptions);
     this.#drafting.add(edits);
     return this.#batch;
   }
 
-  removeUnder(prefix: Path, demand: Demand = this.#demand): Write {
+  removeUnder(prefix: Path, writeOptions: ResolvedWriteOptions = this.#writeOptions): Write {
     const edits = this.#context.skipped.removalsUnder(this, prefix);
     // The order of a large removal names only the prefix. Inside a batch, every removal must list its records.
     const isListed = this.#batch !== null || edits.length <= LISTED_REMOVALS_MAX;
-    return isListed ? this.write(edits, demand) : this.#placeOrder(edits, { removeUnder: prefix }, demand);
+    return isListed ? this.write(edits, writeOptions) : this.#placeOrder(edits, { removeUnder: prefix }, writeOptions);
   }
 
-  batch(compose: () => unknown, demand: Demand = this.#demand): Write {
+  batch(compose: () => unknown, writeOptions: ResolvedWriteOptions = this.#writeOptions): Write {
     if (this.#batch !== null) {
       // A nested batch is part of the outer one.
       this.#drafting.compose(compose);
@@ -219,7 +224,7 @@ export class Following implements WritingHost, Successor {
     try {
       const edits = this.#drafting.compose(compose);
       this.#batch = null;
-      return this.#placeOrder(edits, edits.map(intentOf), demand, opened);
+      return this.#placeOrder(edits, edits.map(intentOf), writeOptions, opened);
     } catch (error) {
       this.#context.skipped.clear();
       // The app may be awaiting a write from inside the batch.
@@ -235,9 +240,14 @@ export class Following implements WritingHost, Successor {
    * Makes a write pending, shows it to reads, and queues its order for the leader. `what` is the form of `edits` that can be
    * sent. A batch passes the `Write` that it has `opened`. If this throws, the write has no effect.
    */
-  #placeOrder(edits: readonly Edit[], what: Order['what'], demand: Demand, opened?: OpenWrite): Write {
+  #placeOrder(
+    edits: readonly Edit[],
+    what: Order['what'],
+    writeOptions: ResolvedWriteOptions,
+    opened?: OpenWrite,
+  ): Write {
     if (this.#endError !== undefined) throw this.#endError;
-    const { w, timeoutMs, operationId, reliesOn, signal } = this.#context.skipped.takeInto(demand);
+    const { w, timeoutMs, operationId, reliesOn, signal } = this.#context.skipped.takeInto(writeOptions);
     signal?.throwIfAborted();
     // This throws if `w` is invalid, or asks for more members than there are.
     if (w !== undefined) requiredCount(w, this.memberCount, 'w');
@@ -246,7 +256,7 @@ export class Following implements WritingHost, Successor {
       throw new HearsayError('Overloaded', text, { pendingBytes: this.#pendingBytes, limit: PENDING_BYTES_MAX });
     }
     // The leader applies an operation only once, so reads must not show it twice.
-    const visibleEdits = this.#hasPendingOperation(demand.operationId) ? [] : edits;
+    const visibleEdits = this.#hasPendingOperation(writeOptions.operationId) ? [] : edits;
     // Until the mirror has loaded, reads come from the store that this tab had as leader.
     const engine = this.#overlay.source.engine ?? this.#context.observed?.engine;
     const shown = engine && ('removeUnder' in what ? shownUnder(engine, what.removeUnder) : shownAt(engine, edits));
@@ -369,9 +379,9 @@ export class Following implements WritingHost, Successor {
         this.#pending.set(order.number, { ...(later.get(order.number) as Pending), order });
         continue;
       }
-      const { what, demand, shown, write: former } = keptWrite;
+      const { what, writeOptions, shown, write: former } = keptWrite;
       const edits = 'removeUnder' in what ? (shown?.paths ?? []).map(removalOf) : what;
-      const write = this.#addPending(order, edits, demand.signal, former);
+      const write = this.#addPending(order, edits, writeOptions.signal, former);
       // The app still holds the former `Write`, which must tell under which dots reads show it from now on.
       if (former !== undefined) former.names = write.names;
       replacements.set(keptWrite, write);

@@ -13,7 +13,7 @@ import { HearsayError } from '../../../crdts/errors/error.ts';
 import { soon } from '../../platform/system/timers.ts';
 import { Commit, DURABLE } from '../../runtime/node/group-commit.ts';
 import { type Replicate, Write } from '../../runtime/node/write.ts';
-import type { Demand } from '../../api/types/hosts.ts';
+import type { ResolvedWriteOptions } from '../../api/types/hosts.ts';
 import type { OrderNames } from '../orders/order-names.ts';
 import { earlierOf } from '../orders/order-results.ts';
 import type { Kept } from '../leader/own-writes.ts';
@@ -96,19 +96,19 @@ export class OrderWrites {
   }
 
   /** Returns a replacement for a write that this tab has made durable as leader. Its quorum is awaited at the next leader. */
-  standIn({ what, demand, write }: Kept): Write {
+  standIn({ what, writeOptions, write }: Kept): Write {
     const dots = write?.dots ?? [];
     // A large removal has no dots until it is complete.
     const areDotsKnown = dots.length > 0 || !('removeUnder' in what);
     const earlier = write && earlierOf([write]);
-    return this.#settleDurable(new Write(this.#replicate), areDotsKnown ? dots : undefined, demand, earlier);
+    return this.#settleDurable(new Write(this.#replicate), areDotsKnown ? dots : undefined, writeOptions, earlier);
   }
 
   /** Settles a write that an earlier leader has made durable. If its dots are unknown, no quorum can confirm it. */
   #settleDurable(
     write: Write,
     dots: readonly Dot[] | undefined,
-    { w, timeoutMs, signal }: Demand,
+    { w, timeoutMs, signal }: ResolvedWriteOptions,
     earlier: Earlier | undefined,
   ): Write {
     const replicate: Replicate =

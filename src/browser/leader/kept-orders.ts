@@ -14,7 +14,7 @@ import type { Order } from '../tabs/tabs.ts';
 export function withKept(tab: string, kept: readonly Kept[], later: readonly Order[]): readonly Order[] {
   const since = kept[0]?.number;
   if (since === undefined) return later;
-  const orders = kept.map(({ number, what, shown, demand: { w, timeoutMs, operationId, reliesOn } }): Order => {
+  const orders = kept.map(({ number, what, shown, writeOptions: { w, timeoutMs, operationId, reliesOn } }): Order => {
     const edits = shown?.paths && shown.paths.length <= LISTED_REMOVALS_MAX ? shown.paths.map(removalOf) : what;
     const intents = 'removeUnder' in edits ? edits : edits.map(intentOf);
     return { number, what: intents, w, timeoutMs, operationId, reliesOn, shown };
@@ -26,10 +26,10 @@ export function withKept(tab: string, kept: readonly Kept[], later: readonly Ord
 export function renaming(tab: string, kept: readonly Kept[]): (order: Order) => Order {
   const batches = new Map<string, Dot>();
   const edits = new Map<string, Dot>();
-  for (const { number, what, write, demand } of kept) {
+  for (const { number, what, write, writeOptions } of kept) {
     const dots = write?.dots ?? [];
     // Otherwise an edit has changed nothing, and the dots cannot be matched with the edits.
-    const isOneEach = !('removeUnder' in what) && dots.length === what.length + (demand.operationId ? 1 : 0);
+    const isOneEach = !('removeUnder' in what) && dots.length === what.length + (writeOptions.operationId ? 1 : 0);
     for (const [index, { actor, n }] of dots.entries()) {
       batches.set(actor + n, provisionalDot(tab, number, index));
       if (isOneEach) edits.set(actor + n, provisionalDot(tab, number, index));

@@ -16,7 +16,7 @@ import type { Entry } from '../../../crdts/records/record.ts';
 import { checkHandleOptions } from '../../platform/system/checks.ts';
 import { Commit } from '../../runtime/node/group-commit.ts';
 import { type Receipt, Write } from '../../runtime/node/write.ts';
-import type { Demand } from '../../api/types/hosts.ts';
+import type { ResolvedWriteOptions } from '../../api/types/hosts.ts';
 import type { WritingHost } from '../../api/store/space/store-host.ts';
 import { LISTED_REMOVALS_MAX, shownAt, shownUnder } from '../orders/shown.ts';
 import { isOfRole, type Shown } from '../tabs/tabs.ts';
@@ -27,7 +27,7 @@ import { positions } from '../../api/writes/positions.ts';
 export interface Kept {
   readonly number: number;
   readonly what: readonly Edit[] | { readonly removeUnder: Path };
-  demand: Demand;
+  writeOptions: ResolvedWriteOptions;
   /** What the store had before the write. Missing if it could not be read. */
   shown?: Shown | undefined;
   /** What the caller has got. */
@@ -44,7 +44,7 @@ export interface Successor {
 
 export class OwnWrites implements WritingHost {
   readonly #host: WritingHost;
-  readonly #demand: Demand;
+  readonly #writeOptions: ResolvedWriteOptions;
   readonly #nextNumber: () => number;
   /** The tab's. The host has another context. */
   readonly #skipped: Skipped;
@@ -57,10 +57,15 @@ export class OwnWrites implements WritingHost {
   /** Resolves to null if the tab is closed, in which case the remaining writes are not forwarded. */
   readonly #successor = new Promise<((kept: Kept) => Write) | null>((resolve) => (this.#end = resolve));
 
-  /** `demand` is the default for writes that specify none. It must match the host's default. */
-  constructor(host: WritingHost, demand: Demand, nextNumber: () => number, skipped = new Skipped()) {
+  /** `writeOptions` is the default for writes that specify none. It must match the host's default. */
+  constructor(
+    host: WritingHost,
+    writeOptions: ResolvedWriteOptions,
+    nextNumber: () => number,
+    skipped = new Skipped(),
+  ) {
     this.#skipped = skipped;
-    this.#demand = demand;
+    this.#writeOptions = writeOptions;
     this.#host = host;
     this.#nextNumber = nextNumber;
   }
@@ -90,23 +95,23 @@ export class OwnWrites implements WritingHost {
 
   // ---------------------------------------------------------------- writing
 
-  write(edits: readonly Edit[], demand?: Demand): Write {
+  write(edits: readonly Edit[], writeOptions?: ResolvedWriteOptions): Write {
     const composing = this.#composing;
     if (composing === null)
-      return this.#keep(edits, this.#skipped.takeInto(demand ?? this.#demand), (kept) =>
-        this.#host.write(edits, kept.demand),
+      return this.#keep(edits, this.#skipped.takeInto(writeOptions ?? this.#writeOptions), (kept) =>
+        this.#host.write(edits, kept.writeOptions),
       );
     composing.edits.push(...edits);
-    return (composing.write = this.#host.write(edits, demand));
+    return (composing.write = this.#host.write(edits, writeOptions));
   }
 
-  removeUnder(prefix: Path, demand?: Demand): Write {
-    if (this.#composing !== null) return this.write(this.#skipped.removalsUnder(this, prefix), demand);
-    return this.#keep({ removeUnder: prefix }, demand, () => this.#host.removeUnder(prefix, demand));
+  removeUnder(prefix: Path, writeOptions?: ResolvedWriteOptions): Write {
+    if (this.#composing !== null) return this.write(this.#skipped.removalsUnder(this, prefix), writeOptions);
+    return this.#keep({ removeUnder: prefix }, writeOptions, () => this.#host.removeUnder(prefix, writeOptions));
   }
 
-  batch(compose: () => unknown, demand?: Demand): Write {
-    if (this.#composing !== null) return this.#host.batch(compose, demand);
+  batch(compose: () => unknown, writeOptions?: ResolvedWriteOptions): Write {
+    if (this.#composing !== null) return this.#host.batch(compose, writeOptions);
     const composing = { edits: [], write: undefined };
     this.#composing = composing;
     try {
@@ -114,11 +119,11 @@ export class OwnWrites implements WritingHost {
         this.#host.batch(() => {
           const result = compose();
           kept.shown = this.#shown(composing.edits);
-          kept.demand = this.#skipped.takeInto(kept.demand);
-          for (const prefix of kept.demand.reliesOn ?? []) this.#host.context?.skipped.add(prefix);
+          kept.writeOptions = this.#skipped.takeInto(kept.writeOptions);
+          for (const prefix of kept.writeOptions.reliesOn ?? []) this.#host.context?.skipped.add(prefix);
           return result;
-        }, demand);
-      return this.#keep(composing.edits, demand, carryOut, () => composing.write);
+        }, writeOptions);
+      return this.#keep(composing.edits, writeOptions, carryOut, () => composing.write);
     } finally {
       this.#composing = null;
       this.#skipped.clear();
@@ -128,11 +133,11 @@ export class OwnWrites implements WritingHost {
   /** `begun` returns the `Write` that a batch handed out before it was rejected. */
   #keep(
     what: Kept['what'],
-    demand: Demand = this.#demand,
+    writeOptions: ResolvedWriteOptions = this.#writeOptions,
     carryOut: (kept: Kept) => Write,
     begun?: () => Write | undefined,
   ): Write {
-    const kept: Kept = { number: this.#nextNumber(), what, demand, shown: this.#shown(what) };
+    const kept: Kept = { number: this.#nextNumber(), what, writeOptions, shown: this.#shown(what) };
     // Keep the write first, because it may be committed immediately.
     this.#kept.push(kept);
     let write: Write;

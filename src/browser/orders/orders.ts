@@ -27,7 +27,7 @@ import type { Node } from '../../runtime/node/node.ts';
 import type { ReplicatedOptions, Replication, Write } from '../../runtime/node/write.ts';
 import type { Observed } from '../../api/store/space/context.ts';
 import { batchNumberOf, editIndexOf, isProvisional, provisionalDot } from '../../api/store/space/provisional.ts';
-import type { Demand } from '../../api/types/hosts.ts';
+import type { ResolvedWriteOptions } from '../../api/types/hosts.ts';
 import type { StoreHost } from '../../api/store/space/store-host.ts';
 import { renamed } from '../../api/store/space/undo-lineage.ts';
 import { editOf, type Intent, withDependencies, withReplaced } from './intent.ts';
@@ -240,7 +240,7 @@ export class Orders {
   /** Writes the order so that it replaces only what its tab had shown (shown.ts). Throws like a write of the leader. */
   #write(order: Order, results: OrderResults): Written {
     const { number, what, shown, since = 0, w, timeoutMs, operationId, reliesOn } = order;
-    const demand: Demand = { w, timeoutMs, operationId, reliesOn };
+    const writeOptions: ResolvedWriteOptions = { w, timeoutMs, operationId, reliesOn };
     const made: Progress = {
       dots: new Clock(),
       dotsByEdit: [],
@@ -250,13 +250,13 @@ export class Orders {
     };
     // An order without `shown`, as from an earlier release, replaces all that its records hold.
     const values = shown && new ShownValues(shown, since, results, this.#engine, made);
-    if ('removeUnder' in what) return this.#removeUnder(order, what.removeUnder, values, demand);
+    if ('removeUnder' in what) return this.#removeUnder(order, what.removeUnder, values, writeOptions);
     const shortage = shortageOf(what, this.#host.stocks.keeper);
     // An order with an operation id may be the retry of the take that used up the share. So the store gets the shortage
     // in place of the edits, and throws it only if the id is new.
     if (shortage !== undefined && operationId === undefined) throw shortage.why;
     const edits = what.map((intent, index) => this.#editFor(intent, index, order, results, values, made));
-    const write = this.#host.write(shortage === undefined ? edits : [shortage], demand);
+    const write = this.#host.write(shortage === undefined ? edits : [shortage], writeOptions);
     const events = what.map((_, index) => made.dotsByEdit[index]?.n ?? 0);
     const time = this.#timeOf(edits, made.dots);
     return { writes: [write], result: { number, runs: toRuns(write.dots), time, events, additions: made.additions } };
@@ -328,17 +328,22 @@ export class Orders {
   }
 
   /** Writes an order that removes a prefix. Values that have arrived there since the tab made the order stay. */
-  #removeUnder({ number, shown }: Order, prefix: Path, values: ShownValues | undefined, demand: Demand): Written {
+  #removeUnder(
+    { number, shown }: Order,
+    prefix: Path,
+    values: ShownValues | undefined,
+    writeOptions: ResolvedWriteOptions,
+  ): Written {
     const host = this.#host;
     const removals = removalsUnder(host, prefix);
     // An operation id covers one batch, so an order that has one is not split.
-    const batchSize = demand.operationId === undefined ? SLICE_RECORDS : Number.POSITIVE_INFINITY;
+    const batchSize = writeOptions.operationId === undefined ? SLICE_RECORDS : Number.POSITIVE_INFINITY;
     const entriesAt = (path: Path): readonly Entry[] => this.#engine.read(path).entries;
     const wasShown = (path: Path, entry: Entry): boolean => values === undefined || values.has(path, entry);
     const wasShownWhole = ({ path }: Edit): boolean => entriesAt(path).every((entry) => wasShown(path, entry));
     // The store removes so many records over several commits, so the result in this commit cannot hold their dots.
     if (removals.length > Math.max(batchSize, BATCH_OPERATIONS_MAX) && removals.every(wasShownWhole))
-      return { writes: [host.removeUnder(prefix, demand)], result: { number } };
+      return { writes: [host.removeUnder(prefix, writeOptions)], result: { number } };
     // Where "off" wins, a removal would also beat an element that the tab has never shown. So that removal is left out.
     const mayRemove = ({ path }: Edit): boolean => {
       if (!typeOf(path).endsWith('wins')) return true;
@@ -354,7 +359,7 @@ export class Orders {
     // Even an order without edits makes one write, which waits for the order's quorum.
     do {
       const batch = edits.splice(0, batchSize);
-      const write = host.write(batch, demand);
+      const write = host.write(batch, writeOptions);
       writes.push(write);
     } while (edits.length > 0);
     return { writes, result: { number, runs: toRuns(writes.flatMap(({ dots }) => dots)) } };

@@ -9,7 +9,7 @@ import type { Entry } from '../../../crdts/records/record.ts';
 import { checkHandleOptions } from '../../platform/system/checks.ts';
 import { storeClosed } from '../../platform/storage/refusals.ts';
 import type { Write } from '../../runtime/node/write.ts';
-import type { Demand } from '../../api/types/hosts.ts';
+import type { ResolvedWriteOptions } from '../../api/types/hosts.ts';
 import type { WritingHost } from '../../api/store/space/store-host.ts';
 import type { SpaceContext } from '../../api/store/space/context.ts';
 import { positions } from '../../api/writes/positions.ts';
@@ -85,15 +85,15 @@ export class MovingHost implements WritingHost {
     return withShares(this, undefined, attempt as () => Write);
   }
 
-  write(edits: readonly Edit[], demand?: Demand): Write {
-    return this.context.aroundWrite(edits, () => this.#limited(this.#writing.write(edits, demand)));
+  write(edits: readonly Edit[], writeOptions?: ResolvedWriteOptions): Write {
+    return this.context.aroundWrite(edits, () => this.#limited(this.#writing.write(edits, writeOptions)));
   }
 
-  removeUnder(prefix: Path, demand?: Demand): Write {
-    return this.context.aroundWrite(prefix, () => this.#limited(this.#writing.removeUnder(prefix, demand)));
+  removeUnder(prefix: Path, writeOptions?: ResolvedWriteOptions): Write {
+    return this.context.aroundWrite(prefix, () => this.#limited(this.#writing.removeUnder(prefix, writeOptions)));
   }
 
-  batch(compose: () => unknown, demand?: Demand): Write {
+  batch(compose: () => unknown, writeOptions?: ResolvedWriteOptions): Write {
     const counted = (): unknown => {
       this.batchDepth++;
       try {
@@ -102,7 +102,7 @@ export class MovingHost implements WritingHost {
         this.batchDepth--;
       }
     };
-    return this.context.aroundWrite(null, () => this.#limited(this.#writing.batch(counted, demand)));
+    return this.context.aroundWrite(null, () => this.#limited(this.#writing.batch(counted, writeOptions)));
   }
 
   #limited(write: Write): Write {

@@ -40,7 +40,7 @@ export interface Order {
   readonly w: Level | undefined;
   readonly timeoutMs: number | undefined;
   readonly operationId: string | undefined;
-  /** See `Demand`. Earlier releases omit this field and the next three. */
+  /** See `ResolvedWriteOptions`. Earlier releases omit this field and the next three. */
   readonly reliesOn?: readonly Path[] | undefined;
   /** The number of the tab's oldest unanswered order, which may be this one. */
   readonly oldest?: number;

@@ -26,7 +26,7 @@ import type { ReceiveHooks } from '../sync/receiver.ts';
 import { ReplicationBacklog } from '../sync/rounds/replication-backlog.ts';
 import { Tombstones } from '../sync/tombstones/tombstones.ts';
 import { History, HISTORY_BYTES_MAX } from '../sync/upload/history.ts';
-import { writeWithDeadlines } from './deadlines/deadline-writer.ts';
+import { writeWithDeadlineEdits } from './deadlines/deadline-writer.ts';
 import { allMembers } from './members/all-members.ts';
 import { Batches, WatchedStore } from './batches.ts';
 import { Comparing } from './links/comparing.ts';
@@ -263,11 +263,11 @@ export class Components extends Inputs {
     isLeftAlone: (path) => this.removals.notes.isAbout(path),
     retain: (path) =>
       this.roleHooks.keyExpiry?.retain(path) === true || this.roleHooks.duplicates?.retain(path, this.now) === true,
-    write: (edits) => this.write(edits),
+    write: (edits) => this.applyEdits(edits),
   });
   readonly rescue = new DocumentRescue(this.core, {
     isDeletedHere: (path) => this.removals.notes.isAbout(path),
-    write: (edits) => this.write(edits),
+    write: (edits) => this.applyEdits(edits),
   });
 
   // ---------------------------------------------------------------- the other nodes
@@ -382,20 +382,20 @@ export class Components extends Inputs {
   }
 
   /** Applies edits like a user's write. */
-  write(edits: readonly Edit[]): Dot[] {
+  applyEdits(edits: readonly Edit[]): Dot[] {
     const paths = edits.map(({ path }) => path);
     this.reach.check(paths);
     return this.writing.applyWhole(edits, () => this.removals.settle(paths));
   }
 
-  /** Like `writeBatch`, with the further edits that the deadlines of its keys need. Returns only the dots of `edits`. */
-  writeForUser(edits: readonly Edit[], { wallMs }: Now): Dot[] {
-    return writeWithDeadlines(this, edits, wallMs);
+  /** Like `writeWithDependencies`, with the further edits that the deadlines of its keys need. Returns only the dots of `edits`. */
+  writeWithDeadlines(edits: readonly Edit[], { wallMs }: Now): Dot[] {
+    return writeWithDeadlineEdits(this, edits, wallMs);
   }
 
   /** Writes a user's batch, and notes the earlier writes that it depends on. */
-  writeBatch(edits: readonly Edit[]): Dot[] {
-    const dots = this.write(edits);
+  writeWithDependencies(edits: readonly Edit[]): Dot[] {
+    const dots = this.applyEdits(edits);
     this.history?.dependencies.written(edits, dots);
     return dots;
   }

@@ -142,7 +142,7 @@ export class Replica implements ReplicaCore {
 
   write(edits: readonly Edit[], now: Now, trace?: Uint8Array, client?: string): Dot[] {
     const parts = this.#parts.enter(now);
-    const dots = parts.writeForUser(edits, now);
+    const dots = parts.writeWithDeadlines(edits, now);
     parts.roleHooks.written?.(dots, trace, client);
     return dots;
   }

@@ -60,8 +60,8 @@ export interface RoleParts {
   /** Null on a member. */
   readonly history: History | null;
   /** Components that are created after the role, so its constructor must not use them. */
-  readonly replica: FoundingParts & {
-    readonly write: KeyExpiryParts['replica']['write'];
+  readonly replica: BootstrapParts & {
+    readonly applyEdits: KeyExpiryParts['replica']['applyEdits'];
     readonly requests: Requests;
     readonly roster: Roster;
     readonly removals: { readonly isIdle: boolean };

@@ -13,7 +13,7 @@ import type { Gateway } from '../../../runtime/coordination/gateway.ts';
 import { checkOperation } from '../../../core/protocol/agreement-check.ts';
 import { afterTicket, type Operation, type Outcome } from '../../../core/protocol/agreement.ts';
 import type { ApiStore } from '../../types/api-store.ts';
-import { OPERATION_HEADER, operationOf, WRITE_HEADERS } from '../demands.ts';
+import { OPERATION_HEADER, operationOf, WRITE_HEADERS } from '../consistency-options.ts';
 import { invalidRequest, type Parameters } from '../request.ts';
 import type { Call, Caller } from '../route.ts';
 import { runningNodeOf } from '../../types/running-node.ts';

@@ -10,7 +10,7 @@ import { withReadBudget } from '../data/read-budget.ts';
 import { inOperation } from '../data/rows/check.ts';
 import { SHORTAGE_CODES } from '../data/stocks.ts';
 import { CHECK_CODES, Writer } from '../data/writer.ts';
-import { orEarlierAttempt, SESSION_ANSWER, WRITE_HEADERS, WRITE_PARAMETERS, writing } from '../demands.ts';
+import { orEarlierAttempt, SESSION_ANSWER, WRITE_HEADERS, WRITE_PARAMETERS, writing } from '../consistency-options.ts';
 import { type Answer, type Body, type Call, json, type Route } from '../route.ts';
 import { BOOLEAN, ID, list, object, TEXT } from '../schema.ts';
 import { receiptOf, VALUE_CODES, WARNINGS, WRITE_CODES } from './keys.ts';

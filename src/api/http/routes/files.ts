@@ -10,7 +10,7 @@ import {
 import { ANY_BYTES, fileAnswer } from '../data/file-answer.ts';
 import { limitOf, PAGE_PARAMETERS } from '../data/listing.ts';
 import { refuseOnLeaf, storedFilesOf, transferOf } from '../data/transfer.ts';
-import { levelOf, TIMEOUT_PARAMETER, WRITE_PARAMETERS, waitingOf, writing } from '../demands.ts';
+import { levelOf, TIMEOUT_PARAMETER, WRITE_PARAMETERS, waitingOf, writing } from '../consistency-options.ts';
 import { invalidRequest } from '../request.ts';
 import { type Answer, type Call, json, type Route } from '../route.ts';
 import { BOOLEAN, COUNT, ID, list, object, orNull, TEXT } from '../schema.ts';

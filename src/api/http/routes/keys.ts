@@ -16,7 +16,7 @@ import {
   WRITE_HEADERS,
   WRITE_PARAMETERS,
   writing,
-} from '../demands.ts';
+} from '../consistency-options.ts';
 import { KEY_TTL_LEFT, TTL_LEFT, type TtlFields, ttlFields } from '../data/expiry.ts';
 import { fromAnswer, type Json, toJson } from '../json.ts';
 import { type AskedType, KINDS, kindsField, listIn, storedType, withoutList } from '../data/kinds.ts';

@@ -11,7 +11,7 @@
  */
 import type { StockHosts } from '../../../runtime/moves/stocks.ts';
 import { transferOf } from '../data/transfer.ts';
-import { TIMEOUT_PARAMETER } from '../demands.ts';
+import { TIMEOUT_PARAMETER } from '../consistency-options.ts';
 import { type Answer, type Call, json, type Route } from '../route.ts';
 import { BOOLEAN, COUNT, list, object, oneOf, orNull, TEXT } from '../schema.ts';
 import { hostOf } from '../../../../crdts/handles/host-owner.ts';

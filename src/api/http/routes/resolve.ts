@@ -15,7 +15,7 @@ import { type Entry, expiryOf, liveEntries } from '../../../../crdts/records/rec
 import type { Edit } from '../../../../crdts/records/records.ts';
 import { decodeValue, overwrite, removeRecord, setRegister } from '../../../../crdts/types/register.ts';
 import { keyExpiry } from '../data/expiry.ts';
-import { writing } from '../demands.ts';
+import { writing } from '../consistency-options.ts';
 import { fromJson } from '../json.ts';
 import { invalidRequest } from '../request.ts';
 import { type Answer, type Body, type Call, json, type Route } from '../route.ts';

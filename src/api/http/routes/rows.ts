@@ -36,7 +36,7 @@ import {
   WRITE_HEADERS,
   WRITE_PARAMETERS,
   writing,
-} from '../demands.ts';
+} from '../consistency-options.ts';
 import { type Answer, type Body, type Call, json, type Route } from '../route.ts';
 import { BOOLEAN, ID as NODE_ID, integer, list, object, oneOf, orNull, type Schema, TEXT } from '../schema.ts';
 import { pageOf, receiptOf, VALUE_CODES, WARNINGS, WRITE_CODES } from './keys.ts';

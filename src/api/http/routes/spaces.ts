@@ -10,7 +10,7 @@ import type { ApiSpaces } from '../../types/api-spaces.ts';
 import { runningNodeOf } from '../../types/running-node.ts';
 import { connectedLeaves } from '../data/connected-leaves.ts';
 import { coversSpace } from '../server/callers.ts';
-import { TIMEOUT_PARAMETER } from '../demands.ts';
+import { TIMEOUT_PARAMETER } from '../consistency-options.ts';
 import { type Answer, type Call, isWrite, json, type Route, type ServerEvent } from '../route.ts';
 import {
   BOOLEAN,

@@ -2,7 +2,14 @@
 import { HearsayError } from '../../../../crdts/errors/error.ts';
 import type { StockPage, StockReport } from '../../../core/inspect/stock/stocks.ts';
 import { limitOf, PAGE_PARAMETERS } from '../data/listing.ts';
-import { DEMAND_CODES, READ_HEADERS, READ_PARAMETERS, reading, SESSION_ANSWER, TIMEOUT_PARAMETER } from '../demands.ts';
+import {
+  DEMAND_CODES,
+  READ_HEADERS,
+  READ_PARAMETERS,
+  reading,
+  SESSION_ANSWER,
+  TIMEOUT_PARAMETER,
+} from '../consistency-options.ts';
 import { type Answer, type Call, type Caller, json, type Route } from '../route.ts';
 import { BOOLEAN, COUNT, DEVICE_NAME, list, NUMBER, object, oneOf, orNull, type Schema, TEXT } from '../schema.ts';
 import { mayRead } from '../server/callers.ts';

@@ -8,7 +8,7 @@ import type { Catalog } from '../../../core/schema/catalog.ts';
 import type { Write } from '../../../runtime/node/write.ts';
 import type { Caller } from '../../http/route.ts';
 import { checkKey, checkMode } from '../../http/server/callers.ts';
-import type { Demand } from '../../types/hosts.ts';
+import type { ResolvedWriteOptions } from '../../types/hosts.ts';
 import type { Bytes } from '../replies.ts';
 import { Key } from './key.ts';
 import { Transaction, type TransactionParts } from './transaction.ts';
@@ -30,12 +30,12 @@ export interface KeyspaceParts extends TransactionParts {
 export class Keyspace {
   readonly parts: KeyspaceParts;
   /** Undefined if the node's defaults apply, which is faster. */
-  readonly #demand: Demand | undefined;
+  readonly #writeOptions: ResolvedWriteOptions | undefined;
 
   constructor(parts: KeyspaceParts) {
     const { caller, hasRules, w } = parts;
     this.parts = parts;
-    this.#demand = caller.token === null && !hasRules ? undefined : { w, scope: { token: caller.token } };
+    this.#writeOptions = caller.token === null && !hasRules ? undefined : { w, scope: { token: caller.token } };
   }
 
   /** Rules and quotas validate whole batches, so they rule out a delete in slices. */
@@ -100,7 +100,9 @@ export class Keyspace {
     beforeWrite();
     const deadlines = this.isValidated ? edits.filter(({ path }) => isDeadlinePath(path)) : [];
     for (const edit of deadlines) replica.rules?.clientEdits.allowDeadline(edit, retimed.get(edit.path) ?? []);
-    return largeRemoval === undefined ? host.write(edits, this.#demand) : host.removeUnder(largeRemoval, this.#demand);
+    return largeRemoval === undefined
+      ? host.write(edits, this.#writeOptions)
+      : host.removeUnder(largeRemoval, this.#writeOptions);
   }
 
   /** The node deletes an expired key in its own name. That stands even if the write that asked for it is then refused. */

@@ -21,7 +21,7 @@ import type { SpaceContext } from '../space/context.ts';
 import type { Inspector } from '../space/inspector.ts';
 import { positions } from '../../writes/positions.ts';
 import { type Space, SpaceApi } from '../space/space-api.ts';
-import type { Demand } from '../../types/hosts.ts';
+import type { ResolvedWriteOptions } from '../../types/hosts.ts';
 import type { WritingHost } from '../space/store-host.ts';
 import { checkWait } from '../../../platform/system/checks.ts';
 import type { Watch } from '../space/watch.ts';
@@ -288,16 +288,16 @@ class SpaceHandleHost implements WritingHost {
     this.#copy.space.host.check(...values);
   }
 
-  write(edits: readonly Edit[], demand?: Demand): Write {
-    return this.#open.write(edits, demand);
+  write(edits: readonly Edit[], writeOptions?: ResolvedWriteOptions): Write {
+    return this.#open.write(edits, writeOptions);
   }
 
-  removeUnder(prefix: Path, demand?: Demand): Write {
-    return this.#open.removeUnder(prefix, demand);
+  removeUnder(prefix: Path, writeOptions?: ResolvedWriteOptions): Write {
+    return this.#open.removeUnder(prefix, writeOptions);
   }
 
-  batch(compose: () => unknown, demand?: Demand): Write {
-    return this.#open.batch(compose, demand);
+  batch(compose: () => unknown, writeOptions?: ResolvedWriteOptions): Write {
+    return this.#open.batch(compose, writeOptions);
   }
 }
 

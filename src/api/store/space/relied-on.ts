@@ -28,11 +28,13 @@ export class Skipped {
   }
 
   /** Call when the write is carried out. Returns its options with the prefixes, and forgets those. */
-  takeInto<Demand extends { readonly reliesOn?: readonly Path[] | undefined }>(demand: Demand): Demand {
-    if (this.#prefixes.size === 0) return demand;
-    const reliesOn = [...(demand.reliesOn ?? []), ...this.#prefixes];
+  takeInto<ResolvedWriteOptions extends { readonly reliesOn?: readonly Path[] | undefined }>(
+    writeOptions: ResolvedWriteOptions,
+  ): ResolvedWriteOptions {
+    if (this.#prefixes.size === 0) return writeOptions;
+    const reliesOn = [...(writeOptions.reliesOn ?? []), ...this.#prefixes];
     this.clear();
-    return { ...demand, reliesOn };
+    return { ...writeOptions, reliesOn };
   }
 
   clear(): void {

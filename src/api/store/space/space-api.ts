@@ -18,7 +18,7 @@ import type { Copies } from '../../types/data.ts';
 import type { ExportOptions, RefreshOptions, SessionOptions, SyncedOptions } from './calls.ts';
 import type { Inspector } from './inspector.ts';
 import { latest } from './latest.ts';
-import type { Demand } from '../../types/hosts.ts';
+import type { ResolvedWriteOptions } from '../../types/hosts.ts';
 import { checkWait } from '../../../platform/system/checks.ts';
 import { checkWriteOptions, Session, View, type WriteOptions } from './view.ts';
 import type { Watch } from './watch.ts';
@@ -123,8 +123,8 @@ export class SpaceApi extends Handles<Write, WritingHost> {
    */
   withStock(compose: (store: this) => unknown, options?: WriteOptions): Write {
     const { host } = this.#backend;
-    const demand = options && this.#demandOf(options);
-    return withShares(host, demand, () => host.batch(() => compose(this), demand));
+    const writeOptions = options && this.#writeOptionsOf(options);
+    return withShares(host, writeOptions, () => host.batch(() => compose(this), writeOptions));
   }
 
   /**
@@ -166,7 +166,7 @@ export class SpaceApi extends Handles<Write, WritingHost> {
    * An awaited write rejects with `QuorumNotReached` on timeout.
    */
   with(options: WriteOptions): View {
-    return new View(this.#backend.host, this.#demandOf(options));
+    return new View(this.#backend.host, this.#writeOptionsOf(options));
   }
 
   /**
@@ -194,12 +194,12 @@ export class SpaceApi extends Handles<Write, WritingHost> {
     checkWait({ timeoutMs, signal });
     checkScope(scope);
     await this.#backend.catchUp(token, { timeoutMs, signal, scope });
-    return new Session(this.#backend.host, this.#demandOf(options), () => this.#backend.sessionToken());
+    return new Session(this.#backend.host, this.#writeOptionsOf(options), () => this.#backend.sessionToken());
   }
 
-  #demandOf(options: WriteOptions): Demand {
-    const demand = checkWriteOptions(options);
-    return { ...demand, w: demand.w ?? this.#backend.w };
+  #writeOptionsOf(options: WriteOptions): ResolvedWriteOptions {
+    const writeOptions = checkWriteOptions(options);
+    return { ...writeOptions, w: writeOptions.w ?? this.#backend.w };
   }
 
   /**

@@ -33,10 +33,10 @@ import { positions } from '../../writes/positions.ts';
 import { reliedOn } from './relied-on.ts';
 import { LocalStocks } from './local-stocks.ts';
 import { isShortage, type SpaceStocks, withShares } from './taking.ts';
-import type { Demand } from '../../types/hosts.ts';
+import type { ResolvedWriteOptions } from '../../types/hosts.ts';
 import type { HostOwner } from '../../../../crdts/handles/host-owner.ts';
 
-const NO_DEMAND: Demand = {};
+const NO_WRITE_OPTIONS: ResolvedWriteOptions = {};
 
 /** A placeholder for drafts until the node has an actor. It is never stored or sent. */
 const NOBODY = '\0\0\0\0\0\0\0\0' as Actor;
@@ -50,7 +50,7 @@ export type WritingHost = Pick<
   readonly stocks?: SpaceStocks | undefined;
   rowAt?(map: Path): RowRecords | undefined;
   pageOfRows?(start: Path, end: Path): RowRecords[] | undefined;
-  askRules?(demand: Demand): void;
+  askRules?(writeOptions: ResolvedWriteOptions): void;
   taking?(attempt: () => unknown): Write;
   /** True for a closed handle of a space. Other handles may still write to the space. */
   readonly isClosed?: boolean;
@@ -72,22 +72,22 @@ export class StoreHost implements Host<Write> {
   readonly #operations: Operations;
   readonly #removed: PendingRemovals;
   readonly #shown: ShownRecords;
-  readonly #demand: Demand;
+  readonly #writeOptions: ResolvedWriteOptions;
   readonly #drafting: Drafting;
   readonly #wallClock: ReplicaData['wallClock'];
   readonly #rules: ReplicaData['rules'];
   /** The `Write` that the current batch will return. */
   #batch: Write | null = null;
 
-  /** `demand` holds the default write options. */
-  constructor(node: Node, replica: ReplicaData, demand: Demand, context: SpaceContext) {
+  /** `writeOptions` holds the default write options. */
+  constructor(node: Node, replica: ReplicaData, writeOptions: ResolvedWriteOptions, context: SpaceContext) {
     const { engine, identity, removals, wallClock } = replica;
     this.context = context;
     this.#removed = removals.notes;
     this.#shown = new ShownRecords(engine, removals.notes, () => this.nowMs());
     this.#wallClock = wallClock;
     this.#rules = replica.rules;
-    this.#demand = demand.w === undefined ? NO_DEMAND : demand;
+    this.#writeOptions = writeOptions.w === undefined ? NO_WRITE_OPTIONS : writeOptions;
     this.#node = node;
     this.#replica = replica;
     this.#meter = node.meter;
@@ -192,7 +192,7 @@ export class StoreHost implements Host<Write> {
   readonly positions = positions;
 
   taking(attempt: () => unknown): Write {
-    return withShares(this, this.#demand, attempt as () => Write);
+    return withShares(this, this.#writeOptions, attempt as () => Write);
   }
 
   #isRepeated(operationId: string | undefined): boolean {
@@ -204,52 +204,54 @@ export class StoreHost implements Host<Write> {
     return this.#batch !== null;
   }
 
-  write(edits: readonly Edit[], demand: Demand = this.#demand): Write {
-    return this.context.aroundWrite(edits, () => this.#write(edits, demand));
+  write(edits: readonly Edit[], writeOptions: ResolvedWriteOptions = this.#writeOptions): Write {
+    return this.context.aroundWrite(edits, () => this.#write(edits, writeOptions));
   }
 
-  removeUnder(prefix: Path, demand: Demand = this.#demand): Write {
-    return this.context.aroundWrite(prefix, () => this.#removeUnder(prefix, demand));
+  removeUnder(prefix: Path, writeOptions: ResolvedWriteOptions = this.#writeOptions): Write {
+    return this.context.aroundWrite(prefix, () => this.#removeUnder(prefix, writeOptions));
   }
 
-  batch(compose: () => unknown, demand: Demand = this.#demand): Write {
-    return this.context.aroundWrite(null, () => this.#compose(compose, demand));
+  batch(compose: () => unknown, writeOptions: ResolvedWriteOptions = this.#writeOptions): Write {
+    return this.context.aroundWrite(null, () => this.#compose(compose, writeOptions));
   }
 
   /** See `BatchingHost`. */
-  askRules({ scope }: Demand): void {
+  askRules({ scope }: ResolvedWriteOptions): void {
     this.#validate(this.#drafting.draft?.edits ?? [], scope);
   }
 
-  #validate(edits: readonly Edit[], scope: Demand['scope']): void {
+  #validate(edits: readonly Edit[], scope: ResolvedWriteOptions['scope']): void {
     this.#rules?.clientEdits.check(edits, scope?.token, (path) => unhide(this.#read(path)), this.nowMs());
   }
 
-  #write(edits: readonly Edit[], demand: Demand): Write {
-    if (this.#batch === null) return this.#carryOut(edits, demand);
+  #write(edits: readonly Edit[], writeOptions: ResolvedWriteOptions): Write {
+    if (this.#batch === null) return this.#applyTraced(edits, writeOptions);
     this.#drafting.add(edits);
     return this.#batch;
   }
 
   /** Removes a few records in one batch. Removes many in slices, unless the removal has to be a single batch. */
-  #removeUnder(prefix: Path, demand: Demand): Write {
+  #removeUnder(prefix: Path, writeOptions: ResolvedWriteOptions): Write {
     const isOneBatch =
-      this.#batch !== null || demand.operationId !== undefined || this.#rules?.evaluator.appliesTo(demand.scope?.token);
+      this.#batch !== null ||
+      writeOptions.operationId !== undefined ||
+      this.#rules?.evaluator.appliesTo(writeOptions.scope?.token);
     const edits: Edit[] = [];
     let hasSkipped = false;
     let count = 0;
     for (const [path, entries] of this.scan(prefix, endOfPrefix(prefix))) {
-      if (!isOneBatch && ++count > SLICE_RECORDS) return this.#removeMany(prefix, demand);
+      if (!isOneBatch && ++count > SLICE_RECORDS) return this.#removeMany(prefix, writeOptions);
       if (isRemovedWith(prefix, path, entries)) edits.push(removalOf(path));
       else hasSkipped = true;
       // The batch is already too large and will be refused, so stop scanning.
       if (edits.length > BATCH_OPERATIONS_MAX) break;
     }
     if (hasSkipped) this.context.skipped.add(prefix);
-    return this.#write(edits, demand);
+    return this.#write(edits, writeOptions);
   }
 
-  #removeMany(prefix: Path, { w, timeoutMs, signal, scope, sloppy }: Demand): Write {
+  #removeMany(prefix: Path, { w, timeoutMs, signal, scope, sloppy }: ResolvedWriteOptions): Write {
     signal?.throwIfAborted();
     const copies = w === undefined ? 0 : this.#node.quorum.requiredCopies(w, 'w');
     const attributes = { 'hearsay.node': this.#node.id };
@@ -272,18 +274,18 @@ export class StoreHost implements Host<Write> {
     );
   }
 
-  #compose(compose: () => unknown, demand: Demand): Write {
+  #compose(compose: () => unknown, writeOptions: ResolvedWriteOptions): Write {
     if (this.#batch !== null) {
       this.#drafting.compose(compose);
-      for (const prefix of demand.reliesOn ?? []) this.context.skipped.add(prefix);
+      for (const prefix of writeOptions.reliesOn ?? []) this.context.skipped.add(prefix);
       return this.#batch;
     }
     const write = new Write(this.#node.quorum.replicate);
     this.#batch = write;
     try {
-      const edits = this.#draft(compose, demand);
+      const edits = this.#draft(compose, writeOptions);
       this.#batch = null;
-      return this.#carryOut(edits, demand, write);
+      return this.#applyTraced(edits, writeOptions, write);
     } catch (error) {
       this.context.skipped.clear();
       const never = new Commit();
@@ -295,7 +297,7 @@ export class StoreHost implements Host<Write> {
     }
   }
 
-  #draft(compose: () => unknown, { operationId }: Demand): readonly Edit[] {
+  #draft(compose: () => unknown, { operationId }: ResolvedWriteOptions): readonly Edit[] {
     try {
       return this.#drafting.compose(compose);
     } catch (error) {
@@ -306,23 +308,28 @@ export class StoreHost implements Host<Write> {
     }
   }
 
-  #carryOut(edits: readonly Edit[], given: Demand, write?: Write): Write {
-    const demand = this.context.skipped.takeInto(given);
+  #applyTraced(edits: readonly Edit[], given: ResolvedWriteOptions, write?: Write): Write {
+    const writeOptions = this.context.skipped.takeInto(given);
     const { spans } = this.#node;
-    if (spans === null) return this.#carryOutUnder(undefined, edits, demand, write);
-    return spans.write(this.#node.id, edits.length, demand.scope?.traceparent, (span) =>
-      this.#carryOutUnder(span, edits, demand, write),
+    if (spans === null) return this.#applyAndReplicate(undefined, edits, writeOptions, write);
+    return spans.write(this.#node.id, edits.length, writeOptions.scope?.traceparent, (span) =>
+      this.#applyAndReplicate(span, edits, writeOptions, write),
     );
   }
 
   /** ⚑ whole-batch: every check that can refuse the batch runs before anything is written. */
-  #carryOutUnder(follower: BatchSpan | undefined, edits: readonly Edit[], demand: Demand, write?: Write): Write {
+  #applyAndReplicate(
+    follower: BatchSpan | undefined,
+    edits: readonly Edit[],
+    writeOptions: ResolvedWriteOptions,
+    write?: Write,
+  ): Write {
     const { skippedCount } = this.#replica;
-    if (demand === NO_DEMAND) {
+    if (writeOptions === NO_WRITE_OPTIONS) {
       const done = this.#node.write(edits, write, follower);
       return done.replicatingBy(this.#replicateFor(edits, done.dots, skippedCount));
     }
-    const { w, timeoutMs, signal, operationId, scope, sloppy, reliesOn } = demand;
+    const { w, timeoutMs, signal, operationId, scope, sloppy, reliesOn } = writeOptions;
     signal?.throwIfAborted();
     const copies = w === undefined ? 0 : this.#node.quorum.requiredCopies(w, 'w');
     if (

@@ -36,12 +36,12 @@ export interface SpaceStocks extends StockKeeper {
   done(id: string): void;
 }
 
-/** The parts of `Demand` and `WritingHost` (store-host.ts) that a take needs. */
-type Demand = Pick<FetchOptions, 'timeoutMs' | 'signal' | 'operationId'>;
+/** The parts of `TakeOptions` and `WritingHost` (store-host.ts) that a take needs. */
+type TakeOptions = Pick<FetchOptions, 'timeoutMs' | 'signal' | 'operationId'>;
 
 interface WritingHost extends LedgerSource {
   readonly stocks?: SpaceStocks | undefined;
-  write(edits: [], demand?: Demand): Write;
+  write(edits: [], writeOptions?: TakeOptions): Write;
 }
 
 export const isShortage = (error: unknown): error is HearsayError => hasCode(error, ['SoldOut', 'ShareTooSmall']);
@@ -79,7 +79,7 @@ const stockOf = ({ facts }: HearsayError): Path =>
   typed(prefixOf(facts['key'] as string, facts['fields'] as string[]), 'map');
 
 /** Makes the write, after fetching the shares that it lacks. Inside a batch it cannot wait, and only calls `write`. */
-export function withShares(host: WritingHost, demand: Demand | undefined, write: () => Write): Write {
+export function withShares(host: WritingHost, writeOptions: TakeOptions | undefined, write: () => Write): Write {
   if (isComposing) return write();
   const added: Additions = { maps: new Set(), areKept: false };
   const attempt = (): Write => withAdditions(added, write);
@@ -91,18 +91,18 @@ export function withShares(host: WritingHost, demand: Demand | undefined, write:
     if (!isShortage(error)) throw error;
     first = error;
   }
-  return new WaitingWrite(first, (made) => retry(host, demand, first, () => made(attempt())));
+  return new WaitingWrite(first, (made) => retry(host, writeOptions, first, () => made(attempt())));
 }
 
 /**
  * Makes a batch that does not wait for shares. If it is repeated, its first attempt may have taken the last items. Only the
  * leader knows the operation ids, so a follower tab asks it before it reports a shortage.
  */
-export function unlessRepeated(host: WritingHost, demand: Demand, attempt: () => Write): Write {
+export function unlessRepeated(host: WritingHost, writeOptions: TakeOptions, attempt: () => Write): Write {
   try {
     return attempt();
   } catch (error) {
-    const { operationId, signal } = demand;
+    const { operationId, signal } = writeOptions;
     if (!isShortage(error) || isComposing || operationId === undefined || host.stocks?.isRemote !== true) throw error;
     const { stocks } = host;
     return new WaitingWrite(error, async (made) => {
@@ -111,18 +111,18 @@ export function unlessRepeated(host: WritingHost, demand: Demand, attempt: () =>
       // The writes of this turn go to the leader first.
       await nextTurn();
       if (!(await stocks.fetch(id, [], options).finally(() => stocks.done(id)))) throw error;
-      return made(host.write([], demand));
+      return made(host.write([], writeOptions));
     });
   }
 }
 
 async function retry(
   host: WritingHost,
-  demand: Demand | undefined,
+  writeOptions: TakeOptions | undefined,
   first: Write | HearsayError,
   attempt: () => Write,
 ): Promise<Receipt> {
-  const { timeoutMs = QUORUM_TIMEOUT_MS, signal, operationId } = demand ?? {};
+  const { timeoutMs = QUORUM_TIMEOUT_MS, signal, operationId } = writeOptions ?? {};
   const [sinceMs, endMs] = [Date.now(), performance.now() + timeoutMs];
   const id = Math.random().toString(36);
   const needs = new Map<Path, number>();
@@ -148,7 +148,7 @@ async function retry(
       if (wasFetched) await nextTurn();
       const options = { sinceMs, timeoutMs: Math.max(1, leftMs), signal, operationId, isReserving: false };
       const all = Array.from(needs, ([each, needed]) => ({ map: each, amount: needed }));
-      outcome = (await stocks.fetch(id, all, options)) ? host.write([], demand) : attempted(attempt);
+      outcome = (await stocks.fetch(id, all, options)) ? host.write([], writeOptions) : attempted(attempt);
     } catch (error) {
       stocks.done(id);
       throw error;

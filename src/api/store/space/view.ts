@@ -11,7 +11,7 @@ import type { Write } from '../../../runtime/node/write.ts';
 import { check, checkNames, checkWait } from '../../../platform/system/checks.ts';
 import type { Level } from '../../../core/quorum/levels.ts';
 import { checkScope, type Scope } from '../../../runtime/node/scope.ts';
-import type { Demand } from '../../types/hosts.ts';
+import type { ResolvedWriteOptions } from '../../types/hosts.ts';
 import type { WritingHost } from './store-host.ts';
 import type { SpaceContext } from './context.ts';
 import { positions } from '../../writes/positions.ts';
@@ -48,7 +48,7 @@ export interface WriteOptions {
   readonly sloppy?: boolean | undefined;
 }
 
-export function checkWriteOptions(options: WriteOptions): Demand {
+export function checkWriteOptions(options: WriteOptions): ResolvedWriteOptions {
   checkNames(options, ['w', 'timeoutMs', 'signal', 'operationId', 'scope', 'sloppy']);
   const { w, timeoutMs, signal, operationId, scope, sloppy } = options;
   const isLevel = w === undefined || typeof w === 'string' || typeof w === 'number';
@@ -70,38 +70,42 @@ export type ViewHost = Omit<WritingHost, 'batch' | 'askRules'> & {
 /** A view of a store whose writes use the options passed to `Store.with`. Reads are the same as on the store. */
 export class View extends Handles<Write, ViewHost> {
   readonly #store: WritingHost;
-  readonly #demand: Demand;
+  readonly #writeOptions: ResolvedWriteOptions;
 
   /** Internal: use `Store.with`. */
-  constructor(store: WritingHost, demand: Demand, host: ViewHost = new DemandingHost(store, demand)) {
+  constructor(
+    store: WritingHost,
+    writeOptions: ResolvedWriteOptions,
+    host: ViewHost = new HostWithWriteOptions(store, writeOptions),
+  ) {
     super(host);
     this.#store = store;
-    this.#demand = demand;
+    this.#writeOptions = writeOptions;
   }
 
   /** Like `Store.batch`, with this view's write options. */
   batch(compose: (view: this) => unknown): Write {
-    return unlessRepeated(this.#store, this.#demand, () => this.#batch(compose));
+    return unlessRepeated(this.#store, this.#writeOptions, () => this.#batch(compose));
   }
 
   /** Like `Store.withStock`, with this view's write options. */
   withStock(compose: (view: this) => unknown): Write {
-    return withShares(this.#store, this.#demand, () => this.#batch(compose));
+    return withShares(this.#store, this.#writeOptions, () => this.#batch(compose));
   }
 
   #batch(compose: (view: this) => unknown): Write {
-    return this.#store.batch(() => compose(this), this.#demand);
+    return this.#store.batch(() => compose(this), this.#writeOptions);
   }
 }
 
 /** Forwards every call to the store and adds the view's options to writes. */
-class DemandingHost implements ViewHost {
+class HostWithWriteOptions implements ViewHost {
   readonly #store: WritingHost;
-  readonly #demand: Demand;
+  readonly #writeOptions: ResolvedWriteOptions;
 
-  constructor(store: WritingHost, demand: Demand) {
+  constructor(store: WritingHost, writeOptions: ResolvedWriteOptions) {
     this.#store = store;
-    this.#demand = demand;
+    this.#writeOptions = writeOptions;
   }
 
   entries(path: Path): readonly Entry[] {
@@ -139,24 +143,24 @@ class DemandingHost implements ViewHost {
   }
 
   taking(attempt: () => unknown): Write {
-    return withShares(this.#store, this.#demand, attempt as () => Write);
+    return withShares(this.#store, this.#writeOptions, attempt as () => Write);
   }
 
   write(edits: readonly Edit[]): Write {
-    return this.#store.write(edits, this.#demand);
+    return this.#store.write(edits, this.#writeOptions);
   }
 
   /** See `BatchingHost`. */
   batch(compose: () => unknown, reliesOn?: readonly Path[]): Write {
-    return this.#store.batch(compose, { ...this.#demand, reliesOn });
+    return this.#store.batch(compose, { ...this.#writeOptions, reliesOn });
   }
 
   askRules(): void {
-    this.#store.askRules?.(this.#demand);
+    this.#store.askRules?.(this.#writeOptions);
   }
 
   removeUnder(prefix: Path): Write {
-    return this.#store.removeUnder(prefix, this.#demand);
+    return this.#store.removeUnder(prefix, this.#writeOptions);
   }
 }
 
@@ -175,8 +179,8 @@ export class Session extends View {
   readonly #token: () => Promise<string>;
 
   /** Internal: use `Store.session`. */
-  constructor(store: WritingHost, demand: Demand, token: () => Promise<string>) {
-    super(store, demand);
+  constructor(store: WritingHost, writeOptions: ResolvedWriteOptions, token: () => Promise<string>) {
+    super(store, writeOptions);
     this.#token = token;
   }
 

@@ -10,14 +10,14 @@ interface WritingReplica {
   readonly core: Core;
   readonly reach: { check(paths: readonly Path[]): void };
   readonly removals: { readonly isIdle: boolean; settle(paths: readonly Path[]): void };
-  write(edits: readonly Edit[]): Dot[];
-  writeBatch(edits: readonly Edit[]): Dot[];
+  applyEdits(edits: readonly Edit[]): Dot[];
+  writeWithDependencies(edits: readonly Edit[]): Dot[];
 }
 
 /** Returns only the dots of `edits`. */
-export function writeWithDeadlines(replica: WritingReplica, edits: readonly Edit[], nowMs: number): Dot[] {
+export function writeWithDeadlineEdits(replica: WritingReplica, edits: readonly Edit[], nowMs: number): Dot[] {
   const { engine, role } = replica.core;
-  if (!mayConcernDeadlines(engine, edits)) return replica.writeBatch(edits);
+  if (!mayConcernDeadlines(engine, edits)) return replica.writeWithDependencies(edits);
   const { reach, removals } = replica;
   // ⚑ whole-batch: a batch that is refused must change nothing.
   const paths = edits.map(({ path }) => path);
@@ -30,9 +30,9 @@ export function writeWithDeadlines(replica: WritingReplica, edits: readonly Edit
   // A leaf may have missed an extension. If its batch is refused, the amounts that it took for expired must return too.
   const isInBatch = ({ path }: Edit): boolean => isLeaf && typeOf(path) === 'counter';
   const resets = before.filter(isInBatch);
-  replica.write(before.filter((edit) => !isInBatch(edit)));
-  const dots = replica.writeBatch([...resets, ...edits]);
-  for (const key of keys) replica.write(key.after());
+  replica.applyEdits(before.filter((edit) => !isInBatch(edit)));
+  const dots = replica.writeWithDependencies([...resets, ...edits]);
+  for (const key of keys) replica.applyEdits(key.after());
   // Each reset finds an amount, and so has one dot.
   return dots.slice(resets.length);
 }

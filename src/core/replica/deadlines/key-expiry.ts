@@ -58,7 +58,7 @@ export interface KeyExpiryParts {
   readonly replica: {
     readonly requests: Requests;
     readonly batches: { readonly durable: number };
-    write(edits: readonly Edit[]): unknown;
+    applyEdits(edits: readonly Edit[]): unknown;
   };
   /** Whether all other holders are connected, and agree with this member's wall clock. */
   readonly areHoldersPresent: () => boolean;
@@ -160,14 +160,14 @@ export class KeyExpiry {
     for (const [path, { entries }] of core.engine.records(start, endOfPrefix(key))) {
       if (this.#recordsLeft === 0) {
         state.resumeAt = path;
-        replica.write(edits);
+        replica.applyEdits(edits);
         return false;
       }
       this.#recordsLeft--;
       if (path !== flag && isPresent(path, entries, 0) && isHiddenBy(deadline, entries, state.dueMs))
         edits.push(removalOf(path));
     }
-    replica.write([...edits, removalOf(flag)]);
+    replica.applyEdits([...edits, removalOf(flag)]);
     core.count('expiry: keys removed');
     return true;
   }
