@@ -64,7 +64,7 @@ export const AGREEMENT_MUTANTS: readonly AgreementMutant[] = [
     'const sets = proposal.sets;',
     'const sets = proposal.sets.slice(-1);',
   ]),
-  mutant('init', 'two-inits', ['core/agreement/founding-plan', '[everyone, {', '[{ voters, isFounding: true }, {']),
+  mutant('init', 'two-inits', ['core/agreement/bootstrap-plan', '[everyone, {', '[{ voters, isBootstrap: true }, {']),
   mutant('epoch', 'minority-recovers', [
     'core/agreement/leader',
     'this.ballot.epoch * EPOCH_REVISIONS',
@@ -126,7 +126,7 @@ export const AGREEMENT_MUTANTS: readonly AgreementMutant[] = [
     'if (false)',
   ]),
   mutant('suspect', 'crashing-job', ['runtime/coordination/worker', 'error === CLAIM_EXPIRED', 'false']),
-  mutant('epoch', 'recovery-above', ['core/agreement/founding-plan', 'Math.floor(above / EPOCH_REVISIONS) + 1', '0']),
+  mutant('epoch', 'recovery-above', ['core/agreement/bootstrap-plan', 'Math.floor(above / EPOCH_REVISIONS) + 1', '0']),
   mutant('back', 'lagging-member', ['runtime/coordination/leaf/views', 'if (viewed.revision < (', 'if (false && (']),
 ];
 

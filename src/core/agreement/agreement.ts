@@ -5,7 +5,7 @@
  *     lane, messages           bytes on a link
  *     voter, election          promises, accepted tables, and who leads
  *     leader                   steps, with replication, expiries, waiters and voter-changes
- *     founder                  `init` and `recover`
+ *     bootstrapper             `init` and `recover`
  *     router, calls            the way to the leader, and the calls that take it
  *     view, view-feed          decided rows on every member
  */
@@ -27,7 +27,7 @@ import type {
   Ticket,
 } from './contract.ts';
 import { Election } from './election.ts';
-import { Founder } from './founder.ts';
+import { Bootstrapper } from './bootstrapper.ts';
 import { FRAME_BYTES_MAX, Lane } from './lane.ts';
 import { Leader } from './leader.ts';
 import { Member } from './member.ts';
@@ -60,7 +60,7 @@ export class Agreement implements AgreementMachine {
   readonly #router: Router;
   readonly #calls: Calls;
   readonly #feed: ViewFeed;
-  readonly #founder: Founder;
+  readonly #bootstrapper: Bootstrapper;
   #leader: Leader | null = null;
   #beatMs: number;
   #wasConflict = false;
@@ -76,7 +76,7 @@ export class Agreement implements AgreementMachine {
     this.#election = new Election(member, (ballot, proposal) => {
       this.#leader = new Leader(member, ballot, proposal, () => this.#feed.send());
     });
-    this.#founder = new Founder(member, this.#election, this.#calls);
+    this.#bootstrapper = new Bootstrapper(member, this.#election, this.#calls);
   }
 
   get revision(): number {
@@ -167,8 +167,8 @@ export class Agreement implements AgreementMachine {
     if (problem !== null) return pending.fail('AgreementRefused', problem);
     const voters = command.voters === undefined ? null : [...new Set(command.voters)];
     if (command.type === 'voters') this.#route(pending, { type: 'voters', voters: voters! }, 0);
-    else if (command.type === 'init') this.#founder.start(pending, { ...command, voters }, 0);
-    else this.#founder.start(pending, { ...command, voters, above: command.above ?? null, from: null }, 0);
+    else if (command.type === 'init') this.#bootstrapper.start(pending, { ...command, voters }, 0);
+    else this.#bootstrapper.start(pending, { ...command, voters, above: command.above ?? null, from: null }, 0);
   }
 
   cancel(ticket: Ticket): void {
@@ -212,7 +212,7 @@ export class Agreement implements AgreementMachine {
   takeEffects(now: Now): AgreementEffect[] {
     this.#setTime(now);
     const member = this.#member;
-    if (this.#founder.pump(this.#leader !== null, this.#router.route !== null)) this.#review();
+    if (this.#bootstrapper.pump(this.#leader !== null, this.#router.route !== null)) this.#review();
     this.#leader?.pump();
     this.#reroute();
     this.#router.advertise(this.#leadership());
@@ -310,10 +310,10 @@ export class Agreement implements AgreementMachine {
         return this.#member.send(peer, {
           type: 'report',
           serial: body.serial,
-          report: this.#founder.report(this.#leader !== null),
+          report: this.#bootstrapper.report(this.#leader !== null),
         });
       case 'report':
-        return this.#founder.onReport(peer, body);
+        return this.#bootstrapper.onReport(peer, body);
       default:
         return unreachable(body);
     }
@@ -321,17 +321,17 @@ export class Agreement implements AgreementMachine {
 
   #onState(peer: Peer, state: State): void {
     peer.state = state;
-    for (const founding of state.foundings) this.#member.foundings.learn(founding);
+    for (const bootstrap of state.bootstraps) this.#member.bootstraps.learn(bootstrap);
     this.#review();
   }
 
   #onAccept(peer: Peer, body: MessageOf<'accept'>): void {
     const member = this.#member;
     const { voter } = member;
-    const { stamp, founding } = body.head;
+    const { stamp, bootstrap } = body.head;
     const ballot = ballotOf(stamp);
     refuseUnless(ballot.run !== voter.name.run, 'a step with the ballot of its receiver');
-    const result = member.foundings.admits(founding) ? voter.accept(body) : 'refused';
+    const result = member.bootstraps.admits(bootstrap) ? voter.accept(body) : 'refused';
     if (result === 'refused') return this.#election.refuse(peer, ballot);
     if (result === 'behind')
       return member.send(peer, { type: 'behind', ballot, stamp: voter.stamp, voter: voter.name });
@@ -343,12 +343,12 @@ export class Agreement implements AgreementMachine {
   #open(peer: Peer | null, ticket: Ticket, call: Call, hops: number): void {
     const pending = this.#calls.open(peer, ticket, kindOf(call));
     if (pending === null) return;
-    if (call.type === 'recover') this.#founder.start(pending, call, hops);
+    if (call.type === 'recover') this.#bootstrapper.start(pending, call, hops);
     else this.#route(pending, call, hops);
   }
 
   #route(pending: Pending, call: Exclude<Call, { type: 'recover' }>, hops: number): void {
-    const { isOn, foundings } = this.#member;
+    const { isOn, bootstraps } = this.#member;
     const { route } = this.#router;
     const old = this.#oldPeerIn(call);
     if (old !== undefined) {
@@ -364,7 +364,7 @@ export class Agreement implements AgreementMachine {
     if (route?.via && hops < (route.isRelayed ? 1 : 2)) return this.#calls.forward(pending, route.via, call, hops);
     if (call.type === 'wait') return this.#calls.park(pending);
     if (!isOn) return pending.fail('AgreementOff', OFF);
-    if (foundings.isConflict) return pending.fail('AgreementConflict', CONFLICT);
+    if (bootstraps.isConflict) return pending.fail('AgreementConflict', CONFLICT);
     pending.fail(
       'NoMajority',
       'No agreement leader is reachable. An election is running, or too few voters are connected.',
@@ -380,15 +380,15 @@ export class Agreement implements AgreementMachine {
     return call.type === 'wait' || view.rows.hasSpaces ? undefined : [...peers.values()].find(({ isOld }) => isOld);
   }
 
-  /** Lets every part react to a change of the links, the peers' states, the foundings or the promise. */
+  /** Lets every part react to a change of the links, the peers' states, the bootstraps or the promise. */
   #review(): void {
     const member = this.#member;
     this.#leader?.review();
     this.#election.review();
     this.#dropResigned();
     this.#reroute();
-    if (member.foundings.isConflict && !this.#wasConflict) member.log('error', CONFLICT);
-    this.#wasConflict = member.foundings.isConflict;
+    if (member.bootstraps.isConflict && !this.#wasConflict) member.log('error', CONFLICT);
+    this.#wasConflict = member.bootstraps.isConflict;
   }
 
   #dropResigned(): void {
@@ -407,7 +407,7 @@ export class Agreement implements AgreementMachine {
 
   #leadership(): State['leader'] {
     const leader = this.#leader;
-    return leader && { node: this.#member.options.node, ballot: leader.ballot, founding: leader.founding };
+    return leader && { node: this.#member.options.node, ballot: leader.ballot, bootstrap: leader.bootstrap };
   }
 
   #close(peer: Peer, code: string, reason: string): void {

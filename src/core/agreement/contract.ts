@@ -34,7 +34,7 @@ export interface MachineOptions {
 }
 
 export interface SavedView {
-  /** Opaque to the platform: the revision, the founding and the voters. */
+  /** Opaque to the platform: the revision, the bootstrap and the voters. */
   readonly head: Uint8Array;
   readonly rows: Iterable<AgreedRow>;
 }
@@ -110,7 +110,7 @@ export interface VoterStatus {
 }
 
 export interface AgreementStatus {
-  /** `unavailable`: no leader with a quorum is known. `conflict`: two foundings exist. */
+  /** `unavailable`: no leader with a quorum is known. `conflict`: two bootstraps exist. */
   readonly state: 'off' | 'available' | 'unavailable' | 'conflict';
   readonly leader: string | null;
   readonly voters: readonly VoterStatus[];

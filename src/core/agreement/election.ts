@@ -56,8 +56,8 @@ export class Election {
     return Math.max(this.#pollMs, lastReceivedMs + this.#electionTimeoutMs);
   }
 
-  isCampaigningFor(founding: string): boolean {
-    return this.#candidacy?.type === 'campaigning' && this.#candidacy.proposal.founding.id === founding;
+  isCampaigningFor(bootstrap: string): boolean {
+    return this.#candidacy?.type === 'campaigning' && this.#candidacy.proposal.bootstrap.id === bootstrap;
   }
 
   noteTerm(term: number): void {
@@ -66,7 +66,7 @@ export class Election {
 
   /** Call it after a peer's state, the links or the promise have changed. */
   review(): void {
-    const { peers, voter, foundings } = this.#member;
+    const { peers, voter, bootstraps } = this.#member;
     const before = this.#followed;
     this.#followed = null;
     for (const peer of peers.values()) {
@@ -83,7 +83,7 @@ export class Election {
       candidacy.type === 'polling'
         ? candidacy.proposal !== voter.head
         : compareBallots(candidacy.ballot, voter.promised) !== 0;
-    if (isOutbid || !foundings.admits(candidacy.proposal.founding)) this.#candidacy = null;
+    if (isOutbid || !bootstraps.admits(candidacy.proposal.bootstrap)) this.#candidacy = null;
   }
 
   /** The leader is certainly gone, so there is no need to wait for its timeout. */
@@ -103,17 +103,17 @@ export class Election {
     const proposal = member.voter.head!;
     const serial = ++this.#serial;
     this.#candidacy = { type: 'polling', serial, proposal, votes: new Map() };
-    this.#toVoters(proposal, { type: 'poll', serial, stamp: proposal.stamp, founding: proposal.founding });
+    this.#toVoters(proposal, { type: 'poll', serial, stamp: proposal.stamp, bootstrap: proposal.bootstrap });
     this.#count(member.voter.name);
   }
 
   campaign(proposal: Proposal): void {
     const member = this.#member;
     const { voter } = member;
-    const { stamp, founding, origin } = proposal;
+    const { stamp, bootstrap, origin } = proposal;
     this.#term = Math.max(this.#term, voter.promised.term) + 1;
     // ⚑ agreed-ballot
-    const ballot = { epoch: founding.epoch, term: this.#term, run: voter.name.run };
+    const ballot = { epoch: bootstrap.epoch, term: this.#term, run: voter.name.run };
     this.#candidacy = null;
     if (ballot.term > TERM_MAX || !voter.promise(ballot)) return;
     const candidacy: Candidacy = { type: 'campaigning', ballot, proposal, votes: new Map() };
@@ -121,18 +121,18 @@ export class Election {
     this.#promisedMs = member.nowMs;
     this.#pollMs = member.nowMs + member.randomMs(1, 2) * Math.min(++this.#campaigns + (origin ? 3 : 0), 8);
     member.counts.elections++;
-    this.#toVoters(proposal, { type: 'prepare', ballot, stamp, founding, abandons: origin?.abandons ?? [] });
+    this.#toVoters(proposal, { type: 'prepare', ballot, stamp, bootstrap, abandons: origin?.abandons ?? [] });
     voter.afterSync(() => this.#candidacy === candidacy && this.#count(voter.name));
   }
 
   /** Not called on a leader. */
-  onPoll(peer: Peer, { serial, stamp, founding }: MessageOf<'poll'>): void {
+  onPoll(peer: Peer, { serial, stamp, bootstrap }: MessageOf<'poll'>): void {
     const member = this.#member;
     const { voter } = member;
     if (this.#followed !== null && member.isResponsive(this.#followed, 1)) return;
     // The candidate that it has promised needs time to win.
     if (member.nowMs - this.#promisedMs < member.timeoutMs) return;
-    if (!member.foundings.admits(founding) || stamp.epoch < voter.promised.epoch || this.#isNewerThan(stamp)) return;
+    if (!member.bootstraps.admits(bootstrap) || stamp.epoch < voter.promised.epoch || this.#isNewerThan(stamp)) return;
     member.offer(peer, { type: 'willing', serial, voter: voter.name, term: voter.promised.term });
   }
 
@@ -141,12 +141,12 @@ export class Election {
     if (this.#candidacy?.type === 'polling' && this.#candidacy.serial === serial) this.#count(voter);
   }
 
-  onPrepare(peer: Peer, { ballot, stamp, founding, abandons }: MessageOf<'prepare'>): void {
+  onPrepare(peer: Peer, { ballot, stamp, bootstrap, abandons }: MessageOf<'prepare'>): void {
     const member = this.#member;
     const { voter } = member;
     this.noteTerm(ballot.term);
-    const isAbandoned = voter.head !== null && abandons.includes(voter.head.founding.id);
-    const isFit = member.foundings.admits(founding) && (isAbandoned || !this.#isNewerThan(stamp));
+    const isAbandoned = voter.head !== null && abandons.includes(voter.head.bootstrap.id);
+    const isFit = member.bootstraps.admits(bootstrap) && (isAbandoned || !this.#isNewerThan(stamp));
     if (!isFit || !voter.promise(ballot)) return this.refuse(peer, ballot);
     this.#promisedMs = member.nowMs;
     voter.afterSync(() => member.send(peer, { type: 'promised', ballot, voter: voter.name }));
@@ -158,7 +158,7 @@ export class Election {
 
   onRefuse({ ballot, promised }: MessageOf<'refuse'>): void {
     this.noteTerm(promised.term);
-    // A founding needs every vote. An ordinary election may still find its quorum.
+    // A bootstrap needs every vote. An ordinary election may still find its quorum.
     if (this.#campaignWith(ballot)?.proposal.origin !== undefined) this.#candidacy = null;
   }
 
@@ -173,9 +173,9 @@ export class Election {
   }
 
   #isEligible(): boolean {
-    const { voter, view, foundings } = this.#member;
+    const { voter, view, bootstraps } = this.#member;
     const { head } = voter;
-    if (head === null || voter.promised.epoch > head.stamp.epoch || !foundings.admits(head.founding)) return false;
+    if (head === null || voter.promised.epoch > head.stamp.epoch || !bootstraps.admits(head.bootstrap)) return false;
     const lead = compareStamps(head.stamp, view.head?.stamp ?? NO_STAMP);
     // A table that is older than a decided one cannot win. A member whose table removes it still campaigns until that
     // table is decided: the others may need its vote, which it gives to no older table.

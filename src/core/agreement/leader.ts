@@ -74,8 +74,8 @@ export class Leader {
     this.#expiries.inherit();
   }
 
-  get founding(): string {
-    return this.#head.founding.id;
+  get bootstrap(): string {
+    return this.#head.bootstrap.id;
   }
 
   /** When the next lease, claim or delay ends, unless a step is in the way. */
@@ -114,9 +114,9 @@ export class Leader {
 
   /** Call it after a peer's state, the links or the promise have changed. */
   review(): void {
-    const { voter, foundings } = this.#member;
+    const { voter, bootstraps } = this.#member;
     if (compareBallots(voter.promised, this.ballot) !== 0) return this.resign('another member began an election');
-    if (!foundings.admits(this.#head.founding)) return this.resign('another founding exists');
+    if (!bootstraps.admits(this.#head.bootstrap)) return this.resign('another bootstrap exists');
     this.#selectReplicas();
     if (!isQuorum(this.#head, this.#replication.live())) return this.resign('no quorum of voters responds');
     this.#changes.review(this.#head);
@@ -252,8 +252,8 @@ export class Leader {
   }
 
   #headOf({ revision }: Table, sets: readonly VoterSet[]): Head {
-    const { founding, trustDisks } = this.#head;
-    return { stamp: { ...this.ballot, revision }, founding, sets, trustDisks };
+    const { bootstrap, trustDisks } = this.#head;
+    return { stamp: { ...this.ballot, revision }, bootstrap, sets, trustDisks };
   }
 
   #propose(step: Step): void {
@@ -288,9 +288,9 @@ export class Leader {
   }
 
   #moveView(head: Head): void {
-    const { voter, view, foundings } = this.#member;
-    foundings.learn(head.founding);
-    const rows = view.head?.founding.id === head.founding.id ? voter.rowsSince(view.revision) : null;
+    const { voter, view, bootstraps } = this.#member;
+    bootstraps.learn(head.bootstrap);
+    const rows = view.head?.bootstrap.id === head.bootstrap.id ? voter.rowsSince(view.revision) : null;
     if (rows === null) view.replace(head, new Rows(voter.table.rows.all()));
     else view.advance(head, rows);
     this.#publish();

@@ -1,7 +1,7 @@
 /** What the parts of a member's agreement machine share: its voter, its view, its peers, the time, and its output. */
 import type { LinkId } from '../protocol/terms.ts';
 import type { AgreementEffect, MachineOptions } from './contract.ts';
-import { Foundings } from './foundings.ts';
+import { Bootstraps } from './bootstraps.ts';
 import type { Lane } from './lane.ts';
 import { message } from './messages.ts';
 import type { Message, State } from './messages.ts';
@@ -33,7 +33,7 @@ export class Member {
   /** The shortest election timeout. Every other interval is a multiple of it. */
   readonly timeoutMs: number;
   readonly voter: Voter;
-  readonly foundings = new Foundings();
+  readonly bootstraps = new Bootstraps();
   readonly view: View;
   readonly wallClocks = new WallClocks();
   readonly peers = new Map<LinkId, Peer>();
@@ -49,19 +49,19 @@ export class Member {
     this.wallClocks.setOwn(options.now);
     this.timeoutMs = options.isWan ? 2000 : 500;
     this.voter = new Voter(options);
-    this.view = new View(options.view, this.foundings);
+    this.view = new View(options.view, this.bootstraps);
     this.learnFromTable();
   }
 
   /** Whether this member knows of any table, decided or not. */
   get isOn(): boolean {
-    return this.foundings.known.length > 0 || this.voter.head !== null;
+    return this.bootstraps.known.length > 0 || this.voter.head !== null;
   }
 
-  /** A table drops its founding set only after the founding was decided. */
+  /** A table drops its bootstrap set only after the bootstrap was decided. */
   learnFromTable(): void {
     const { head } = this.voter;
-    if (head !== null && !head.sets[0]!.isFounding) this.foundings.learn(head.founding);
+    if (head !== null && !head.sets[0]!.isBootstrap) this.bootstraps.learn(head.bootstrap);
   }
 
   discardVoter(): void {

@@ -8,9 +8,9 @@ import { refuseUnless } from '../../../crdts/encoding/bytes.ts';
 import * as rows from '../protocol/agreement-codec.ts';
 import { CHANGES_MAX, VOTERS_MAX } from '../protocol/agreement.ts';
 import type { AgreementRequest, Answer, RowChange, RowKind } from '../protocol/agreement.ts';
-import { FOUNDINGS_MAX, SUPERSEDED_MAX } from './foundings.ts';
+import { BOOTSTRAPS_MAX, SUPERSEDED_MAX } from './bootstraps.ts';
 import { EPOCH_MAX, MEMBERS_MAX, TERM_MAX } from './terms.ts';
-import type { Ballot, Founding, Head, Stamp, VoterName, VoterSet } from './terms.ts';
+import type { Ballot, Bootstrap, Head, Stamp, VoterName, VoterSet } from './terms.ts';
 import { blob, count, flag, id, integer, list, nullable, struct, text, union } from './wire.ts';
 import type { Codec } from './wire.ts';
 
@@ -20,9 +20,9 @@ export const STEPS_MAX = 4096;
 /** What a member tells every other member about itself, whenever it changes. */
 export interface State {
   readonly voter: VoterName;
-  readonly foundings: readonly Founding[];
+  readonly bootstraps: readonly Bootstrap[];
   /** The sender, or the leader that it has a link to. */
-  readonly leader: { readonly node: string; readonly ballot: Ballot; readonly founding: string } | null;
+  readonly leader: { readonly node: string; readonly ballot: Ballot; readonly bootstrap: string } | null;
   readonly isLeader: boolean;
   readonly view: ViewPosition | null;
   /** The epoch of its promise. It cannot vote for a table of an earlier one. */
@@ -32,7 +32,7 @@ export interface State {
 }
 
 export interface ViewPosition {
-  readonly founding: string;
+  readonly bootstrap: string;
   readonly revision: number;
 }
 
@@ -42,7 +42,7 @@ export interface Report {
   readonly promised: Ballot;
   readonly table: Head | null;
   readonly view: Head | null;
-  readonly foundings: readonly Founding[];
+  readonly bootstraps: readonly Bootstrap[];
   readonly isLeader: boolean;
 }
 
@@ -51,7 +51,7 @@ export interface Recovery {
   readonly members: readonly string[];
   readonly voters: readonly string[] | null;
   readonly above: number | null;
-  /** The founding to continue if there is a conflict. */
+  /** The bootstrap to continue if there is a conflict. */
   readonly from: string | null;
 }
 
@@ -76,14 +76,14 @@ export type Message =
   | { readonly type: 'beat'; readonly ballot: Ballot; readonly wantsReply: boolean }
   | { readonly type: 'alive' }
   /** Pre-vote: asks whether the voter would promise. It changes nothing. */
-  | { readonly type: 'poll'; readonly serial: number; readonly stamp: Stamp; readonly founding: Founding }
+  | { readonly type: 'poll'; readonly serial: number; readonly stamp: Stamp; readonly bootstrap: Bootstrap }
   | { readonly type: 'willing'; readonly serial: number; readonly voter: VoterName; readonly term: number }
   | {
       readonly type: 'prepare';
       readonly ballot: Ballot;
       readonly stamp: Stamp;
-      readonly founding: Founding;
-      /** A recovery gives up the tables of these foundings, so their stamps do not count. */
+      readonly bootstrap: Bootstrap;
+      /** A recovery gives up the tables of these bootstraps, so their stamps do not count. */
       readonly abandons: readonly string[];
     }
   | { readonly type: 'promised'; readonly ballot: Ballot; readonly voter: VoterName }
@@ -118,19 +118,19 @@ const ballotFields = { epoch: integer(-1, EPOCH_MAX), term, run: id };
 export const ballot = struct<Ballot>(ballotFields);
 const stamp = struct<Stamp>({ ...ballotFields, revision });
 const voter = struct<VoterName>({ node: id, id, run: id });
-const founding = struct<Founding>({ id, epoch: integer(0, EPOCH_MAX), supersedes: list(id, 0, SUPERSEDED_MAX) });
-export const foundings = list(founding, 0, FOUNDINGS_MAX);
-const voterSet = struct<VoterSet>({ voters: list(voter, 1, MEMBERS_MAX), isFounding: flag });
-const uncheckedHead = struct<Head>({ stamp, founding, sets: list(voterSet, 1, 2), trustDisks: flag });
+const bootstrap = struct<Bootstrap>({ id, epoch: integer(0, EPOCH_MAX), supersedes: list(id, 0, SUPERSEDED_MAX) });
+export const bootstraps = list(bootstrap, 0, BOOTSTRAPS_MAX);
+const voterSet = struct<VoterSet>({ voters: list(voter, 1, MEMBERS_MAX), isBootstrap: flag });
+const uncheckedHead = struct<Head>({ stamp, bootstrap, sets: list(voterSet, 1, 2), trustDisks: flag });
 
 export const head: Codec<Head> = {
   write: uncheckedHead.write,
   read(reader) {
     const value = uncheckedHead.read(reader);
-    refuseUnless(value.stamp.epoch === value.founding.epoch && value.stamp.revision > 0, 'a stamp');
-    refuseUnless(!value.sets.at(-1)!.isFounding, 'the voters');
-    for (const { voters, isFounding } of value.sets) {
-      refuseUnless(isFounding || voters.length <= VOTERS_MAX, 'the voters');
+    refuseUnless(value.stamp.epoch === value.bootstrap.epoch && value.stamp.revision > 0, 'a stamp');
+    refuseUnless(!value.sets.at(-1)!.isBootstrap, 'the voters');
+    for (const { voters, isBootstrap } of value.sets) {
+      refuseUnless(isBootstrap || voters.length <= VOTERS_MAX, 'the voters');
       refuseUnless(new Set(voters.map((each) => each.id)).size === voters.length, 'the voters');
     }
     return value;
@@ -139,7 +139,7 @@ export const head: Codec<Head> = {
 
 export const rowChanges = list<RowChange>({ write: rows.writeRowChange, read: rows.readRowChange }, 0, CHANGES_MAX);
 export const steps = list(blob, 1, STEPS_MAX);
-const position = nullable(struct<ViewPosition>({ founding: id, revision }));
+const position = nullable(struct<ViewPosition>({ bootstrap: id, revision }));
 const voterNodes = list(id, 1, VOTERS_MAX);
 
 const call = union<Call>({
@@ -166,8 +166,8 @@ const result = union<Result>({
 
 const state = struct<State>({
   voter,
-  foundings,
-  leader: nullable(struct<NonNullable<State['leader']>>({ node: id, ballot, founding: id })),
+  bootstraps,
+  leader: nullable(struct<NonNullable<State['leader']>>({ node: id, ballot, bootstrap: id })),
   isLeader: flag,
   view: position,
   epoch: ballotFields.epoch,
@@ -179,7 +179,7 @@ const report = struct<Report>({
   promised: ballot,
   table: nullable(head),
   view: nullable(head),
-  foundings,
+  bootstraps,
   isLeader: flag,
 });
 
@@ -187,9 +187,9 @@ export const message = union<Message>({
   state: { state },
   beat: { ballot, wantsReply: flag },
   alive: {},
-  poll: { serial: count, stamp, founding },
+  poll: { serial: count, stamp, bootstrap },
   willing: { serial: count, voter, term },
-  prepare: { ballot, stamp, founding, abandons: list(id, 0, MEMBERS_MAX) },
+  prepare: { ballot, stamp, bootstrap, abandons: list(id, 0, MEMBERS_MAX) },
   promised: { ballot, voter },
   accept: { head, base: nullable(stamp), steps },
   accepted: { stamp, voter },

@@ -12,10 +12,10 @@ type Voters = Pick<Head, 'sets' | 'trustDisks'>;
 export const isQuorum = ({ sets, trustDisks }: Voters, votes: readonly VoterName[]): boolean =>
   sets.every((set) => isQuorumOf(set, trustDisks, votes));
 
-function isQuorumOf({ voters, isFounding }: VoterSet, trustDisks: boolean, votes: readonly VoterName[]): boolean {
+function isQuorumOf({ voters, isBootstrap }: VoterSet, trustDisks: boolean, votes: readonly VoterName[]): boolean {
   const matching = (field: 'id' | 'run'): number =>
     voters.filter((voter) => votes.some((vote) => vote[field] === voter[field])).length;
-  if (isFounding) return matching('id') === voters.length;
+  if (isBootstrap) return matching('id') === voters.length;
   const majority = (voters.length >> 1) + 1;
   // ⚑ agreed-runs
   const idsNeeded = trustDisks ? majority : voters.length;

@@ -59,20 +59,20 @@ export class Router {
   }
 
   #currentState(own: LeaderName | null): State {
-    const { voter, foundings, view, isLeaving } = this.#member;
+    const { voter, bootstraps, view, isLeaving } = this.#member;
     const { epoch } = voter.promised;
     const leader = own ?? (this.route?.isRelayed === false ? this.route.leader : null);
     const last = this.#state;
     // With a leader, the view moves at every step, and every member follows it anyway.
     const isSameView =
-      last?.view?.founding === view.head?.founding.id &&
+      last?.view?.bootstrap === view.head?.bootstrap.id &&
       (this.route !== null || (last?.view?.revision ?? 0) === view.revision);
     const isSame =
-      last?.voter === voter.name && last.foundings === foundings.known && isSameLeader(last.leader, leader);
+      last?.voter === voter.name && last.bootstraps === bootstraps.known && isSameLeader(last.leader, leader);
     if (isSame && isSameView && last.epoch === epoch && last.isLeaving === isLeaving) return last;
     this.#state = {
       voter: voter.name,
-      foundings: foundings.known,
+      bootstraps: bootstraps.known,
       leader,
       isLeader: own !== null,
       view: view.position,
@@ -85,7 +85,7 @@ export class Router {
   #choose(own: LeaderName | null): Route | null {
     const member = this.#member;
     if (own !== null)
-      return member.foundings.isCurrent(own.founding) ? { leader: own, via: null, isRelayed: false } : null;
+      return member.bootstraps.isCurrent(own.bootstrap) ? { leader: own, via: null, isRelayed: false } : null;
     const relay = this.route?.isRelayed === true ? this.route.via : null;
     if (relay !== null && !member.isResponsive(relay, 2) && member.nowMs - this.#routedMs >= 2 * member.timeoutMs) {
       this.#silent.set(relay, relay.lastReceivedMs);
@@ -93,7 +93,7 @@ export class Router {
     let best: Route | null = null;
     for (const peer of member.peers.values()) {
       const { leader = null, isLeader = false } = peer.state ?? {};
-      if (leader === null || !member.foundings.isCurrent(leader.founding)) continue;
+      if (leader === null || !member.bootstraps.isCurrent(leader.bootstrap)) continue;
       if (isLeader ? !member.isResponsive(peer, 2) : !this.#canRelay(peer, leader)) continue;
       const order = best === null ? 1 : compareBallots(leader.ballot, best.leader.ballot);
       if (order > 0 || (order === 0 && best!.isRelayed && (isLeader || peer === relay))) {

@@ -11,7 +11,7 @@ export function statusOf(member: Member, route: Route | null): AgreementStatus {
   const own = { voter: voter.name, epoch: voter.promised.epoch };
   const running = [own, ...[...member.peers.values()].flatMap(({ state }) => state ?? [])];
   // While the voters change, the old set is the one that is certainly in force.
-  const voters = head?.sets.find(({ isFounding }) => !isFounding)?.voters ?? [];
+  const voters = head?.sets.find(({ isBootstrap }) => !isBootstrap)?.voters ?? [];
   return {
     state: stateOf(member, route),
     leader: route?.leader.node ?? null,
@@ -26,10 +26,10 @@ export function statusOf(member: Member, route: Route | null): AgreementStatus {
   };
 }
 
-function stateOf({ isOn, foundings, view }: Member, route: Route | null): AgreementStatus['state'] {
+function stateOf({ isOn, bootstraps, view }: Member, route: Route | null): AgreementStatus['state'] {
   if (!isOn) return 'off';
-  if (foundings.isConflict) return 'conflict';
-  return route !== null && view.head?.founding.id === route.leader.founding ? 'available' : 'unavailable';
+  if (bootstraps.isConflict) return 'conflict';
+  return route !== null && view.head?.bootstrap.id === route.leader.bootstrap ? 'available' : 'unavailable';
 }
 
 function voterStateOf(

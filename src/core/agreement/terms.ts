@@ -27,21 +27,21 @@ export interface VoterName {
 export interface VoterSet {
   readonly voters: readonly VoterName[];
   /** The old set of an `init` or a recovery: every member that takes part. It decides unanimously. */
-  readonly isFounding: boolean;
+  readonly isBootstrap: boolean;
 }
 
 /** An `init` or a recovery. */
-export interface Founding {
+export interface Bootstrap {
   readonly id: string;
   readonly epoch: number;
-  /** The ids of earlier foundings, newest first. */
+  /** The ids of earlier bootstraps, newest first. */
   readonly supersedes: readonly string[];
 }
 
 /** Everything about a table except its contents. */
 export interface Head {
   readonly stamp: Stamp;
-  readonly founding: Founding;
+  readonly bootstrap: Bootstrap;
   /** One set, or the old and the new one while the voters change. */
   readonly sets: readonly VoterSet[];
   readonly trustDisks: boolean;
@@ -53,7 +53,7 @@ export const EPOCH_REVISIONS = 2 ** 40;
 export const EPOCH_MAX = 4000;
 /** Only an invalid message gets a term this far. */
 export const TERM_MAX = 2 ** 52;
-/** The most members that can take part in a founding. */
+/** The most members that can take part in a bootstrap. */
 export const MEMBERS_MAX = 1024;
 
 export const NO_BALLOT: Ballot = { epoch: -1, term: 0, run: '' };

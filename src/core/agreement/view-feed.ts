@@ -60,12 +60,12 @@ export class ViewFeed {
   }
 
   onView(peer: Peer, { serial, head, isWhole, changes: bytes }: MessageOf<'view'>): void {
-    const { view, foundings, options } = this.#member;
+    const { view, bootstraps, options } = this.#member;
     if (peer !== this.#source || serial !== this.#serial) return;
-    foundings.learn(head.founding);
-    // A founding that is not current never becomes so, and neither do later messages that build on this one.
-    if (!foundings.isCurrent(head.founding.id)) return;
-    refuseUnless(isWhole || view.head?.founding.id === head.founding.id, 'a view without its base');
+    bootstraps.learn(head.bootstrap);
+    // A bootstrap that is not current never becomes so, and neither do later messages that build on this one.
+    if (!bootstraps.isCurrent(head.bootstrap.id)) return;
+    refuseUnless(isWhole || view.head?.bootstrap.id === head.bootstrap.id, 'a view without its base');
     const changes = decode(rowChanges, bytes);
     const whole = isWhole ? new Rows() : null;
     whole?.apply(changes);
@@ -78,12 +78,12 @@ export class ViewFeed {
   }
 
   #newestPeer(): Peer | null {
-    const { peers, view, foundings } = this.#member;
+    const { peers, view, bootstraps } = this.#member;
     let newest: Peer | null = null;
     let revision = view.revision;
     for (const peer of peers.values()) {
       const position = peer.state?.view ?? null;
-      if (position === null || position.revision <= revision || !foundings.isCurrent(position.founding)) continue;
+      if (position === null || position.revision <= revision || !bootstraps.isCurrent(position.bootstrap)) continue;
       newest = peer;
       revision = position.revision;
     }

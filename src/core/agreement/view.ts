@@ -4,16 +4,16 @@ import { changeOf } from '../protocol/agreement-codec.ts';
 import { isInSpace } from '../protocol/agreement-names.ts';
 import type { RowChange } from '../protocol/agreement.ts';
 import type { AgreementEffect, SavedView } from './contract.ts';
-import type { Foundings } from './foundings.ts';
+import type { Bootstraps } from './bootstraps.ts';
 import * as messages from './messages.ts';
 import { changeBytesOf, changesBetween, latestOf, Rows } from './table-rows.ts';
-import type { Founding, Head } from './terms.ts';
+import type { Bootstrap, Head } from './terms.ts';
 import { decode, encode, struct } from './wire.ts';
 
-/** The saved head includes the known foundings, so that a conflict outlasts a restart. */
-const savedHead = struct<{ readonly head: Head; readonly foundings: readonly Founding[] }>({
+/** The saved head includes the known bootstraps, so that a conflict outlasts a restart. */
+const savedHead = struct<{ readonly head: Head; readonly bootstraps: readonly Bootstrap[] }>({
   head: messages.head,
-  foundings: messages.foundings,
+  bootstraps: messages.bootstraps,
 });
 
 /** A member that is further behind than this gets the whole view. */
@@ -31,7 +31,7 @@ interface Move {
 export class View {
   head: Head | null = null;
   rows: Rows;
-  readonly #foundings: Foundings;
+  readonly #bootstraps: Bootstraps;
   #recent: Move[] = [];
   #recentBytes = 0;
   /** The last result of `changesSince`. Most followers need the same one. */
@@ -39,18 +39,18 @@ export class View {
   /** What the platform has not been told. */
   #unreported: RowChange[] = [];
   #reportedHead: Head | null = null;
-  #reportedFoundings: readonly Founding[];
+  #reportedBootstraps: readonly Bootstrap[];
 
   /** Throws `Malformed` if the saved head cannot be read. */
-  constructor(saved: SavedView | null, foundings: Foundings) {
-    this.#foundings = foundings;
+  constructor(saved: SavedView | null, bootstraps: Bootstraps) {
+    this.#bootstraps = bootstraps;
     this.rows = new Rows(saved?.rows);
     if (saved !== null) {
       const decoded = decode(savedHead, saved.head);
       this.head = this.#reportedHead = decoded.head;
-      for (const founding of decoded.foundings) foundings.learn(founding);
+      for (const bootstrap of decoded.bootstraps) bootstraps.learn(bootstrap);
     }
-    this.#reportedFoundings = foundings.known;
+    this.#reportedBootstraps = bootstraps.known;
   }
 
   get revision(): number {
@@ -58,10 +58,10 @@ export class View {
   }
 
   get position(): messages.ViewPosition | null {
-    return this.head && { founding: this.head.founding.id, revision: this.revision };
+    return this.head && { bootstrap: this.head.bootstrap.id, revision: this.revision };
   }
 
-  /** Moves to a later step of the same founding. `changes` may start before the current revision. */
+  /** Moves to a later step of the same bootstrap. `changes` may start before the current revision. */
   advance(head: Head, changes: readonly RowChange[]): void {
     if (!this.#isBefore(head)) return;
     const bytes = changes.reduce((sum, change) => sum + changeBytesOf(change), MOVE_BYTES);
@@ -93,7 +93,7 @@ export class View {
     position: messages.ViewPosition | null,
     isOld = false,
   ): Pick<messages.MessageOf<'view'>, 'isWhole' | 'changes'> {
-    const isRelated = position !== null && position.founding === this.head?.founding.id;
+    const isRelated = position !== null && position.bootstrap === this.head?.bootstrap.id;
     let first = isRelated ? this.#recent.findLastIndex(({ from }) => from <= position.revision) : -1;
     if (isOld && this.#recent.slice(first).some(({ changes }) => changes.some(isInSpace))) first = -1;
     const isWhole = first < 0;
@@ -108,13 +108,13 @@ export class View {
 
   takeEffect(): AgreementEffect | null {
     const { head } = this;
-    const foundings = this.#foundings.known;
-    if (head === null || (head === this.#reportedHead && foundings === this.#reportedFoundings)) return null;
+    const bootstraps = this.#bootstraps.known;
+    if (head === null || (head === this.#reportedHead && bootstraps === this.#reportedBootstraps)) return null;
     const changes = latestOf(this.#unreported);
     this.#unreported = [];
     this.#reportedHead = head;
-    this.#reportedFoundings = foundings;
-    return { type: 'view', revision: this.revision, head: encode(savedHead, { head, foundings }), changes };
+    this.#reportedBootstraps = bootstraps;
+    return { type: 'view', revision: this.revision, head: encode(savedHead, { head, bootstraps }), changes };
   }
 
   #isBefore(head: Head): boolean {

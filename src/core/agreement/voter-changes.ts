@@ -58,7 +58,7 @@ export class VoterChanges {
     const live = this.#replication.live();
     const wanted = this.#wanted(current, live);
     if (isSame(wanted, current) && this.#isComplete(wanted)) return;
-    const set = { voters: wanted, isFounding: false };
+    const set = { voters: wanted, isBootstrap: false };
     const blocker = this.#blocker({ ...head, sets: [set] }, current, live);
     if (blocker === null) this.ready = set;
     else if (

@@ -68,7 +68,7 @@ export class Voter {
   readonly #slackBytes: number;
   #recent: Step[] = [];
   #recentBytes = 0;
-  /** The encoded table, until the next step. A founding needs it for the disk and for every member. */
+  /** The encoded table, until the next step. A bootstrap needs it for the disk and for every member. */
   #whole: Uint8Array | null = null;
   /** The bytes on disk after the last whole copy. Infinity if the next write must be one. */
   #appendedBytes = Infinity;
@@ -144,7 +144,7 @@ export class Voter {
     this.#append({ type: 'steps', head, steps: [bytes] });
   }
 
-  /** Accepts the first table of this member's own founding. */
+  /** Accepts the first table of this member's own bootstrap. */
   acceptFounded(head: Head, table: Table): void {
     this.#replaceTable(table);
     this.head = head;
@@ -190,7 +190,7 @@ export class Voter {
     return { base, steps: this.#recent.slice(first).map(({ bytes }) => bytes) };
   }
 
-  /** Returns the row changes after a decided revision of this founding, or null if they are not in memory. */
+  /** Returns the row changes after a decided revision of this bootstrap, or null if they are not in memory. */
   rowsSince(revision: number): RowChange[] | null {
     const first = this.#recent.findLastIndex(({ from }) => from === revision);
     return first < 0 ? null : this.#recent.slice(first).flatMap(({ rows }) => rows);

@@ -125,7 +125,7 @@ export class Identity {
   isRekeyed?: boolean;
   /** Set by the platform when the cluster key changes, in place of the option `founding`. */
   founding?: string;
-  /** True once the user has named a node to join (replica/links/founding.ts). */
+  /** True once the user has named a node to join (replica/links/bootstrap.ts). */
   isJoining?: boolean;
   readonly lineage: Lineage;
   readonly #engine: Engine;

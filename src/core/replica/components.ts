@@ -72,7 +72,7 @@ export interface ComponentEvents extends Required<EngineObserver> {
   written(path: Path, dot: Dot): void;
   /** The holders or this node's id have changed. */
   tableChanged(): void;
-  /** A frame that was held back is due (founding.ts). */
+  /** A frame that was held back is due (bootstrap.ts). */
   received(peer: Peer, bytes: Uint8Array): void;
   /** The peer is identified and the link is accepted. */
   linkAccepted(link: Link, hello: Hello): void;

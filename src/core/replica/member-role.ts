@@ -35,7 +35,7 @@ import { BaseMaker, basesOfRound } from './members/base-maker.ts';
 import { Comparison } from './checks/comparison.ts';
 import { ExpiryTurns } from './data/expiry-turns.ts';
 import { KeyExpiry } from './deadlines/key-expiry.ts';
-import { Founding } from './links/founding.ts';
+import { Bootstrap } from './links/bootstrap.ts';
 import { Horizon } from './members/horizon.ts';
 import { LeafQuorums } from './leaves/leaf-quorums.ts';
 import { checkIsMember, Leaves } from './leaves/leaves.ts';
@@ -69,7 +69,7 @@ import { WriterIds } from './leaves/writer-ids.ts';
 
 export class MemberRole implements RoleHooks {
   readonly rules: Rules;
-  readonly founding: Founding;
+  readonly founding: Bootstrap;
   readonly duplicates: Duplicates;
   readonly horizon: Horizon;
   readonly quietLinks: QuietLinks | undefined;
@@ -120,7 +120,7 @@ export class MemberRole implements RoleHooks {
     this.horizon = new Horizon({ core, now, isDown });
     const report = (link: Link): void => this.horizon.report(link);
     if (!core.space) this.quietLinks = new QuietLinks({ core, detector: () => this.#monitor?.detector, report });
-    this.founding = new Founding(parts.replica);
+    this.founding = new Bootstrap(parts.replica);
     this.duplicates = new Duplicates({
       core,
       others: () => parts.tombstones.others(),

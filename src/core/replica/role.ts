@@ -22,7 +22,7 @@ import type { Tombstones } from '../sync/tombstones/tombstones.ts';
 import type { History } from '../sync/upload/history.ts';
 import type { Contents } from './checks/contents.ts';
 import type { ExpiryTurns } from './data/expiry-turns.ts';
-import type { Founding, FoundingParts } from './links/founding.ts';
+import type { Bootstrap, BootstrapParts } from './links/bootstrap.ts';
 import type { Horizon } from './members/horizon.ts';
 import type { Leaves } from './leaves/leaves.ts';
 import type { Leaving, LeavingParts } from './members/leaving.ts';
@@ -61,7 +61,7 @@ export interface RoleParts {
   readonly history: History | null;
   /** Components that are created after the role, so its constructor must not use them. */
   readonly replica: BootstrapParts & {
-    readonly applyEdits: KeyExpiryParts['replica']['applyEdits'];
+    readonly write: KeyExpiryParts['replica']['write'];
     readonly requests: Requests;
     readonly roster: Roster;
     readonly removals: { readonly isIdle: boolean };
@@ -98,7 +98,7 @@ export interface RoleHooks
   /** Undefined on a leaf. */
   readonly rules: Rules | undefined;
   /** Undefined on a leaf. */
-  readonly founding?: Founding;
+  readonly founding?: Bootstrap;
   /** Undefined on a leaf. */
   readonly duplicates?: Duplicates;
   /** Members only. */

@@ -5,7 +5,7 @@
 import { Engine } from '../../../crdts/engine/engine.ts';
 import { MemoryStore } from '../../../crdts/ordered/memory.ts';
 import type { OrderedStore } from '../../../crdts/ordered/store.ts';
-import { Foundings } from '../../core/agreement/foundings.ts';
+import { Bootstraps } from '../../core/agreement/bootstraps.ts';
 import { View } from '../../core/agreement/view.ts';
 import { savedIdentity, saveIdentity } from '../../core/cluster/identity.ts';
 import { WritersOfSpaces } from '../../core/replica/recovery/devices.ts';
@@ -107,7 +107,7 @@ function keepNewerView(store: OrderedStore, { agreement = '' }: BackupHeader): v
 
 function revisionIn(store: OrderedStore): number {
   const view = readView(store);
-  return view === null ? -1 : new View({ head: view.head, rows: [] }, new Foundings()).revision;
+  return view === null ? -1 : new View({ head: view.head, rows: [] }, new Bootstraps()).revision;
 }
 
 /** Also notes the devices that have written to the spaces, for the recovery window to await. */

@@ -2,7 +2,7 @@
  * Random faults. Each run draws how often each kind happens, and leaves out about half of the kinds.
  *
  * They stay within what docs/backend/AGREEMENT.md promises. Only one member ever runs from a copy of its disk, and
- * then there are at least three voters. One member, the anchor, keeps its disk and takes part in every founding and
+ * then there are at least three voters. One member, the anchor, keeps its disk and takes part in every bootstrap and
  * recovery, so that there are no islands.
  */
 import { EPOCH_REVISIONS } from '../../core/agreement/terms.ts';
@@ -79,7 +79,7 @@ export class Faults {
     const world = this.#world;
     await world.sleep(300 * world.pace);
     if (this.#weights['late init']) {
-      world.timeline.count('competing foundings');
+      world.timeline.count('competing bootstraps');
       const inits = [0, 1, 2].map(async () => {
         await world.sleep(this.#random.int(8 * world.network.delayMs));
         if (this.#random.chance(0.2)) this.#inject(this.#random.pick(['crash', 'link reset', 'partition'] as const));
@@ -126,7 +126,7 @@ export class Faults {
     if (!this.#hasLostVotes && !this.#hasRecovered) return world.mustServe(15_000, 'after the last fault');
     for (let tries = 0; !(await world.serves(6_000)); tries++) {
       if (world.members.some((member) => world.status(member)?.state === 'conflict'))
-        failure('TwoFoundings', 'Two foundings are in conflict, although they shared an intact member.');
+        failure('TwoFoundings', 'Two bootstraps are in conflict, although they shared an intact member.');
       if (tries === 4) failure('NoService', 'Repeated recoveries among all members did not restore service.');
       await this.#recover(world.members);
     }

@@ -29,7 +29,7 @@ function contentOf(row: AgreedRow): string {
 }
 
 export class Ledger {
-  /** Set while separate foundings exist, whose revisions say nothing about each other. Nothing is checked then. */
+  /** Set while separate bootstraps exist, whose revisions say nothing about each other. Nothing is checked then. */
   hasIslands = false;
   /** Called with each view that is newer than all before it. */
   onDecided: (revision: number, rows: ReadonlyMap<string, AgreedRow>) => void = () => {};

@@ -353,7 +353,7 @@ export const SCENARIOS: Readonly<Record<string, (world: World) => Promise<void>>
     for (const member of world.members) {
       const answer = await world.try(member, read());
       const isRefused = answer.type === 'refused' && answer.code === 'AgreementConflict';
-      expect(isRefused, 'ConflictMissed', `${member.node} knows two foundings, but its answer is ${answer.type}.`);
+      expect(isRefused, 'ConflictMissed', `${member.node} knows two bootstraps, but its answer is ${answer.type}.`);
     }
     await mustRecover(world, world.members);
     for (const member of world.members) {

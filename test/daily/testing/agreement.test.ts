@@ -37,7 +37,7 @@ test('every invariant holds under random faults', { timeout }, async () => {
   ]);
   const reached = ['histories checked', 'key calls: done', 'leaf views checked', 'leaf views compared with the table'];
   if (isThorough) {
-    reached.push(...FAULTS.map((fault) => `fault: ${fault}`), 'competing foundings', 'unsynced writes lost');
+    reached.push(...FAULTS.map((fault) => `fault: ${fault}`), 'competing bootstraps', 'unsynced writes lost');
     reached.push('answers: forgotten', 'answers: lost', 'key calls: unknown', 'key calls: refused', 'dead letters');
     reached.push('grants lost while in use', 'voters succeeded', 'recover succeeded');
   }

@@ -13,7 +13,7 @@
  * the peer's `hello`, to see who has answered. An unrelated store may have taken over the address. If that store knows
  * no other node, it would join the cluster of whoever sends it a `hello`. A member that may move to its seed's cluster
  * waits in the same way (cluster/lineage.ts). The other exception is a new member,
- * which delays its `hello` until it has a cluster (founding.ts).
+ * which delays its `hello` until it has a cluster (bootstrap.ts).
  *
  * The side that closes a link gives the reason in its `bye`. Unlike other messages, a `bye` does not wait for the disk,
  * because it says nothing about data.
@@ -122,7 +122,7 @@ export class HelloExchange {
     const { cluster, comparing, name, nonce, reach } = this.#parts;
     const introduction = identity.introduce(!this.#dialled.has(link) && cluster.isAlone && !identity.isJoining);
     this.#introductions.set(link, introduction);
-    // Without a key, a new member holds a hello until it has a cluster, and allows no further message meanwhile (founding.ts).
+    // Without a key, a new member holds a hello until it has a cluster, and allows no further message meanwhile (bootstrap.ts).
     const isOffering = role === 'leaf' && link.proven !== null;
     const hello: Hello = {
       type: 'hello',

@@ -48,7 +48,7 @@ describe('founding', () => {
     expect(votersOf(cluster.leader)).toBe(letters.slice(0, 3));
   });
 
-  it('hands over to the chosen voters if the founder is not one', () => {
+  it('hands over to the chosen voters if the bootstrap node is not one', () => {
     const cluster = new Cluster('abcd');
     const init = { type: 'init', members: nodes('abcd'), voters: nodes('bcd'), trustDisks: false } as const;
     expect(cluster.command(cluster.at('a'), init)).toBeNull();
@@ -157,11 +157,11 @@ describe('elections', () => {
 
   it("elects a leader whose disk is slower than the voters' election timeout", () => {
     const cluster = new Cluster('abc');
-    const founder = cluster.at('a');
-    founder.isDiskStuck = true;
-    founder.machine.command(-1, { type: 'init', members: nodes('abc'), trustDisks: false }, cluster.now);
+    const bootstrapper = cluster.at('a');
+    bootstrapper.isDiskStuck = true;
+    bootstrapper.machine.command(-1, { type: 'init', members: nodes('abc'), trustDisks: false }, cluster.now);
     cluster.pass(1500);
-    founder.isDiskStuck = false;
+    bootstrapper.isDiskStuck = false;
     cluster.settle();
     expect(cluster.results.get(-1)).toMatchObject({ error: null });
   });
@@ -381,7 +381,7 @@ describe('recovery', () => {
     expect(cluster.ask(empty, read('x'))).toMatchObject({ row: { version: 6 * 2 ** 40 } });
   });
 
-  it('reports two foundings as a conflict, also after a restart, until one is recovered', () => {
+  it('reports two bootstraps as a conflict, also after a restart, until one is recovered', () => {
     const cluster = new Cluster('ab');
     const [a, b] = cluster.processes as [Process, Process];
     cluster.cut(a, b);

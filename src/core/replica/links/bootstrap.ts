@@ -23,7 +23,7 @@ const WAIT_MS = 3_000;
 /** Added for a member that has held a peer with a lower id. */
 const YIELD_MS = 500;
 
-export interface FoundingParts {
+export interface BootstrapParts {
   readonly identity: Identity;
   readonly core: { readonly pace: { readonly silenceMs: number } };
   readonly cluster: { readonly isAlone: boolean };
@@ -37,8 +37,8 @@ interface Held {
   hello?: Uint8Array;
 }
 
-export class Founding {
-  readonly #parts: FoundingParts;
+export class Bootstrap {
+  readonly #parts: BootstrapParts;
   readonly #held = new Map<Link, Held>();
   /** When the wait began, with the first held hello. It goes on while that peer reconnects. */
   #sinceMs = 0;
@@ -47,7 +47,7 @@ export class Founding {
   /** Stays true when that peer leaves, because it closes its connections when it founds a cluster. */
   #hasHeldLowerId = false;
 
-  constructor(parts: FoundingParts) {
+  constructor(parts: BootstrapParts) {
     this.#parts = parts;
   }
 
@@ -90,7 +90,7 @@ export class Founding {
     if (this.#held.size === 0) return;
     const { helloExchange, identity } = this.#parts;
     if (this.#holdsHello) this.#heldMs = now.monoMs;
-    if (identity.cluster === null && now.monoMs >= this.#foundingMs()) {
+    if (identity.cluster === null && now.monoMs >= this.#bootstrapMs()) {
       identity.introduce(true);
       helloExchange.reconnect();
     }
@@ -101,7 +101,7 @@ export class Founding {
   /** The monotonic time at which `advance` next has work. */
   nextMs(): number {
     if (this.#held.size === 0) return Number.POSITIVE_INFINITY;
-    return [...this.#held.values()].reduce((next, held) => Math.min(next, this.#answerMs(held)), this.#foundingMs());
+    return [...this.#held.values()].reduce((next, held) => Math.min(next, this.#answerMs(held)), this.#bootstrapMs());
   }
 
   /** A peer that redials a known address reads the hello before it sends its own. This is when it gets one without a cluster. */
@@ -114,7 +114,7 @@ export class Founding {
     return [...this.#held.values()].some(({ hello }) => hello !== undefined);
   }
 
-  #foundingMs(): number {
+  #bootstrapMs(): number {
     if (!this.#holdsHello) return Number.POSITIVE_INFINITY;
     // The id adds up to 255 ms, so that members that do not hold each other's connections found at different times.
     const spreadMs = Number.parseInt(this.#parts.identity.node.slice(0, 2), 16);

@@ -10,11 +10,11 @@
 import { hex } from '../protocol/terms.ts';
 import type { Calls, Pending } from './calls.ts';
 import type { Election } from './election.ts';
-import { planFounding } from './founding-plan.ts';
-import type { Init } from './founding-plan.ts';
+import { planBootstrap } from './bootstrap-plan.ts';
+import type { Init } from './bootstrap-plan.ts';
 import type { Member, Peer } from './member.ts';
 import type { MessageOf, Recovery, Report } from './messages.ts';
-import type { Founding } from './terms.ts';
+import type { Bootstrap } from './terms.ts';
 
 /** In timeouts: how long the members have to connect and report, and then to decide. */
 const SURVEY_TIMEOUTS = 10;
@@ -30,7 +30,7 @@ type Phase =
       readonly asked: Set<Peer>;
       readonly reports: Map<Peer, Report>;
     }
-  | { readonly type: 'proposing'; readonly founding: Founding; readonly startMs: number; decidedMs: number | null };
+  | { readonly type: 'proposing'; readonly bootstrap: Bootstrap; readonly startMs: number; decidedMs: number | null };
 
 interface Attempt {
   readonly pending: Pending;
@@ -41,7 +41,7 @@ interface Attempt {
   phase: Phase;
 }
 
-export class Founder {
+export class Bootstrapper {
   readonly #member: Member;
   readonly #election: Election;
   readonly #calls: Calls;
@@ -69,9 +69,9 @@ export class Founder {
   }
 
   report(isLeader: boolean): Report {
-    const { voter, view, foundings } = this.#member;
+    const { voter, view, bootstraps } = this.#member;
     const { name, promised, head } = voter;
-    return { voter: name, promised, table: head, view: view.head, foundings: foundings.known, isLeader };
+    return { voter: name, promised, table: head, view: view.head, bootstraps: bootstraps.known, isLeader };
   }
 
   onReport(peer: Peer, { serial, report }: MessageOf<'report'>): void {
@@ -123,7 +123,7 @@ export class Founder {
   #propose(attempt: Attempt, own: Report, others: ReadonlyMap<Report, Peer>): void {
     const { pending, command } = attempt;
     const { options, nowMs } = this.#member;
-    const plan = planFounding(command, [own, ...others.keys()], hex(options.randomBytes(12)));
+    const plan = planBootstrap(command, [own, ...others.keys()], hex(options.randomBytes(12)));
     if (plan.type === 'refuse') return pending.fail('AgreementRefused', plan.message);
     if (attempt.tries >= TRIES_MAX) {
       return pending.fail(
@@ -141,24 +141,24 @@ export class Founder {
         attempt.tries,
       );
     }
-    attempt.phase = { type: 'proposing', founding: plan.proposal.founding, startMs: nowMs, decidedMs: null };
+    attempt.phase = { type: 'proposing', bootstrap: plan.proposal.bootstrap, startMs: nowMs, decidedMs: null };
     this.#election.campaign(plan.proposal);
   }
 
   #watch(attempt: Attempt, phase: Extract<Phase, { type: 'proposing' }>, hasLeader: boolean): void {
     const member = this.#member;
     const { voter, view, nowMs, timeoutMs } = member;
-    const { id, epoch } = phase.founding;
-    if (view.head?.founding.id === id && view.head.sets.length === 1) {
+    const { id, epoch } = phase.bootstrap;
+    if (view.head?.bootstrap.id === id && view.head.sets.length === 1) {
       // A program that calls another member right after this command expects it to work.
       phase.decidedMs ??= nowMs;
-      const lacks = (peer: Peer): boolean => attempt.others.includes(peer.node) && peer.state?.view?.founding !== id;
+      const lacks = (peer: Peer): boolean => attempt.others.includes(peer.node) && peer.state?.view?.bootstrap !== id;
       const isReady = hasLeader && ![...member.peers.values()].some(lacks);
       if (!isReady && nowMs - phase.decidedMs < 4 * timeoutMs) return;
       member.log('info', attempt.command.type === 'init' ? 'Agreement is on.' : 'Agreement has recovered.', { epoch });
       return attempt.pending.end({ type: 'commanded', error: null });
     }
-    if (voter.head?.founding.id !== id && !this.#election.isCampaigningFor(id)) {
+    if (voter.head?.bootstrap.id !== id && !this.#election.isCampaigningFor(id)) {
       attempt.tries++;
       attempt.phase = this.#survey(member.randomMs(0, 1));
     } else if (nowMs - phase.startMs > DECIDE_TIMEOUTS * timeoutMs) {

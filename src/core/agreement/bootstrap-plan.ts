@@ -1,9 +1,9 @@
 /** Works out from the members' reports what an `init` or a recovery proposes, and who leads it. It changes nothing. */
 import type { Proposal } from './election.ts';
-import { Foundings, supersededIds } from './foundings.ts';
+import { Bootstraps, supersededIds } from './bootstraps.ts';
 import type { Recovery, Report } from './messages.ts';
 import { compareBallots, compareStamps, EPOCH_MAX, EPOCH_REVISIONS, NO_STAMP } from './terms.ts';
-import type { Founding, Head, VoterName, VoterSet } from './terms.ts';
+import type { Bootstrap, Head, VoterName, VoterSet } from './terms.ts';
 
 export interface Init {
   readonly type: 'init';
@@ -26,8 +26,8 @@ interface TableSource {
 
 const VOTERS_DEFAULT = 3;
 
-/** `reports` has one report of each member, and this member's is the first. `id` is the new founding's. */
-export function planFounding(command: Init | Recovery, reports: readonly Report[], id: string): Plan {
+/** `reports` has one report of each member, and this member's is the first. `id` is the new bootstrap's. */
+export function planBootstrap(command: Init | Recovery, reports: readonly Report[], id: string): Plan {
   if (new Set(reports.map(({ voter }) => voter.id)).size < reports.length) {
     return { type: 'refuse', message: 'Two of the members run from copies of one directory. Stop one of them.' };
   }
@@ -36,39 +36,39 @@ export function planFounding(command: Init | Recovery, reports: readonly Report[
       report[source] ? [{ report, source, head: report[source] }] : [],
     ),
   );
-  const decided = new Foundings();
-  for (const founding of reports.flatMap(({ foundings }) => foundings)) decided.learn(founding);
-  const earlier = [...decided.known, ...copies.map(({ head }) => head.founding)];
+  const decided = new Bootstraps();
+  for (const bootstrap of reports.flatMap(({ bootstraps }) => bootstraps)) decided.learn(bootstrap);
+  const earlier = [...decided.known, ...copies.map(({ head }) => head.bootstrap)];
   const above = command.type === 'recover' ? command.above : null;
   const epoch = Math.max(
     above === null ? 0 : Math.floor(above / EPOCH_REVISIONS) + 1,
-    ...earlier.map((founding) => founding.epoch + 1),
+    ...earlier.map((bootstrap) => bootstrap.epoch + 1),
     ...reports.map(({ promised }) => promised.epoch),
   );
   if (epoch > EPOCH_MAX) return { type: 'refuse', message: `Tokens cannot exceed ${EPOCH_MAX * EPOCH_REVISIONS}.` };
-  const founding = { id, epoch, supersedes: supersededIds(earlier) };
-  if (command.type === 'recover') return planRecovery(command, reports, copies, decided.known, founding);
+  const bootstrap = { id, epoch, supersedes: supersededIds(earlier) };
+  if (command.type === 'recover') return planRecovery(command, reports, copies, decided.known, bootstrap);
   if (earlier.length > 0) {
     const message = 'Agreement is already initialized. If it has lost its majority, run `hearsay agreement recover`.';
     return { type: 'refuse', message };
   }
   const sets = setsOf(reports, command.voters, []);
   const origin = { source: 'nothing', abandons: [] } as const;
-  return { type: 'propose', proposal: { stamp: NO_STAMP, founding, sets, trustDisks: command.trustDisks, origin } };
+  return { type: 'propose', proposal: { stamp: NO_STAMP, bootstrap, sets, trustDisks: command.trustDisks, origin } };
 }
 
 function planRecovery(
   command: Recovery,
   reports: readonly Report[],
   copies: readonly TableSource[],
-  decided: readonly Founding[],
-  founding: Founding,
+  decided: readonly Bootstrap[],
+  bootstrap: Bootstrap,
 ): Plan {
-  if (founding.supersedes.length === 0 && command.above === null) {
+  if (bootstrap.supersedes.length === 0 && command.above === null) {
     return { type: 'refuse', message: 'None of these members has a table or a view. Run `hearsay agreement init`.' };
   }
   const own = reports[0]!;
-  const from = command.from ?? (own.view ?? own.table)?.founding.id ?? null;
+  const from = command.from ?? (own.view ?? own.table)?.bootstrap.id ?? null;
   const kept = decided.length > 1 ? decided.find((each) => from !== null && isOrSupersedes(each, from)) : decided[0];
   if (kept === undefined && decided.length > 1) {
     const message =
@@ -76,22 +76,22 @@ function planRecovery(
     return { type: 'refuse', message };
   }
   const isKept = ({ head }: TableSource): boolean =>
-    kept === undefined || isOrSupersedes(kept, head.founding.id) || head.founding.supersedes.includes(kept.id);
+    kept === undefined || isOrSupersedes(kept, head.bootstrap.id) || head.bootstrap.supersedes.includes(kept.id);
   // The sort is stable, so among equals this member comes first, and a table before a view.
   const newest = copies.filter(isKept).toSorted(byNewest)[0];
   if (newest !== undefined && newest.report !== own) return { type: 'delegate', report: newest.report, from };
   const abandons = [
-    ...new Set(copies.filter((copy) => copy.source === 'table' && !isKept(copy)).map(({ head }) => head.founding.id)),
+    ...new Set(copies.filter((copy) => copy.source === 'table' && !isKept(copy)).map(({ head }) => head.bootstrap.id)),
   ];
   const { stamp = NO_STAMP, trustDisks = false, sets: former = [] } = newest?.head ?? {};
   const sets = setsOf(reports, command.voters, former.at(-1)?.voters ?? []);
   return {
     type: 'propose',
-    proposal: { stamp, founding, sets, trustDisks, origin: { source: newest?.source ?? 'nothing', abandons } },
+    proposal: { stamp, bootstrap, sets, trustDisks, origin: { source: newest?.source ?? 'nothing', abandons } },
   };
 }
 
-const isOrSupersedes = ({ id, supersedes }: Founding, other: string): boolean =>
+const isOrSupersedes = ({ id, supersedes }: Bootstrap, other: string): boolean =>
   id === other || supersedes.includes(other);
 
 /** A leader that is still running has the newest table of its ballot, whatever it reported a moment ago. */
@@ -112,7 +112,7 @@ function setsOf(
     chosen === null
       ? all.toSorted((a, b) => wasVoter(b) - wasVoter(a)).slice(0, VOTERS_DEFAULT)
       : all.filter(({ node }) => chosen.includes(node));
-  const everyone = { voters: all, isFounding: true };
+  const everyone = { voters: all, isBootstrap: true };
   // ⚑ agreed-init
-  return [everyone, { voters, isFounding: false }];
+  return [everyone, { voters, isBootstrap: false }];
 }
