@@ -41,13 +41,13 @@ export interface Host<W> {
   /** Cached item counts of lists. Without the cache, every query recounts. */
   readonly lists?: Lists | undefined;
   /** Without it, stocks can only be read. */
-  readonly stocks?: StockKeeper | undefined;
+  readonly stocks?: StockManager | undefined;
   /** Runs a write that takes from stocks. If a share is too small, it may fetch one and call `attempt` again. */
   taking?(attempt: () => unknown): W;
 }
 
 /** What a stock's handle needs to know about its replica (stock.ts). */
-export interface StockKeeper {
+export interface StockManager {
   /** The id under which the replica holds shares. No other replica may use it. */
   readonly holder: string;
   /** Returns the holder whose share an addition to this stock raises. Default: the replica itself. */

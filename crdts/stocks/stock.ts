@@ -1,7 +1,7 @@
 /** The handle of a stock: a counter that never falls below zero. stock-ledger.ts explains how. */
 import { Opaque } from '../handles/opaque.ts';
 import { HearsayError } from '../errors/error.ts';
-import type { Completion, Host, ReserveOptions, StockKeeper } from '../handles/host.ts';
+import type { Completion, Host, ReserveOptions, StockManager } from '../handles/host.ts';
 import type { Path } from '../encoding/path.ts';
 import { checkedAmount, Ledger } from './stock-ledger.ts';
 import { isHolder } from './stock-path.ts';
@@ -46,8 +46,8 @@ export class StockHandle<W> extends Opaque {
 
   /** The part of the amount that this replica can take without a network. */
   get share(): number {
-    const keeper = this.#keeper;
-    return keeper.isFenced?.(this.path) === true ? 0 : Number(this.#ledger.shareOf(keeper.holder));
+    const manager = this.#manager;
+    return manager.isFenced?.(this.path) === true ? 0 : Number(this.#ledger.shareOf(manager.holder));
   }
 
   /** Whether `take` accepts the option `hasHappened`. */
@@ -62,7 +62,7 @@ export class StockHandle<W> extends Opaque {
 
   /** The id under which this replica holds its share. */
   get holder(): string {
-    return this.#keeper.holder;
+    return this.#manager.holder;
   }
 
   /** Returns the shares that are not empty, by holder. */
@@ -78,7 +78,7 @@ export class StockHandle<W> extends Opaque {
    */
   add(amount: number): W {
     const writer = this.#writer;
-    return this.#host.write(this.#ledger.add(writer, amount, this.#keeper.receiver?.(this.path)));
+    return this.#host.write(this.#ledger.add(writer, amount, this.#manager.receiver?.(this.path)));
   }
 
   /**
@@ -140,12 +140,12 @@ export class StockHandle<W> extends Opaque {
    * reserve that `isStanding` takes what it can get instead, and is refilled until `release`.
    */
   reserve(amount: number, options?: ReserveOptions): Completion {
-    return this.#keeper.reserve?.(this.path, checkedAmount(amount), options) ?? needsStore();
+    return this.#manager.reserve?.(this.path, checkedAmount(amount), options) ?? needsStore();
   }
 
   /** Ends the reservation. A leaf returns its share, at once or when it next connects. */
   release(): Completion {
-    return this.#keeper.release?.(this.path) ?? needsStore();
+    return this.#manager.release?.(this.path) ?? needsStore();
   }
 
   get #ledger(): Ledger {
@@ -153,18 +153,18 @@ export class StockHandle<W> extends Opaque {
   }
 
   #spendable(amount: number): Ledger {
-    const keeper = this.#keeper;
-    const isFenced = checkedAmount(amount) > 0 && keeper.isFenced?.(this.path) === true;
-    if (isFenced) throw this.#ledger.shortage(keeper.holder, amount, true);
+    const manager = this.#manager;
+    const isFenced = checkedAmount(amount) > 0 && manager.isFenced?.(this.path) === true;
+    if (isFenced) throw this.#ledger.shortage(manager.holder, amount, true);
     return this.#ledger;
   }
 
   get #writer(): string {
-    const keeper = this.#keeper;
-    return keeper.writer?.() ?? keeper.holder;
+    const manager = this.#manager;
+    return manager.writer?.() ?? manager.holder;
   }
 
-  get #keeper(): StockKeeper {
+  get #manager(): StockManager {
     const { stocks } = this.#host;
     if (stocks !== undefined) return stocks;
     throw new HearsayError('NotPermitted', 'This view of the data holds no share of a stock.');

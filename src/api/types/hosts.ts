@@ -3,7 +3,7 @@
  * file declares the parts that they use. The compiler checks each store against them where it is passed as an `ApiStore`.
  */
 import type { Edit } from '../../../crdts/engine/engine.ts';
-import type { Host, StockKeeper } from '../../../crdts/handles/host.ts';
+import type { Host, StockManager } from '../../../crdts/handles/host.ts';
 import type { Path } from '../../../crdts/encoding/path.ts';
 import type { Level } from '../../core/quorum/levels.ts';
 import type { FileTransfer } from '../../runtime/backup/file-transfer.ts';
@@ -67,7 +67,7 @@ interface StockTurns {
 
 /** The host of a view from `ApiStore.with`, and of its places. */
 export interface BatchingHost extends Host<Writes> {
-  readonly stocks?: (StockKeeper & StockTurns) | undefined;
+  readonly stocks?: (StockManager & StockTurns) | undefined;
   /** Writes one batch. Its quorum also covers the stored data under `reliesOn`, which `compose` may still add to. */
   batch(compose: () => unknown, reliesOn?: readonly Path[]): Writes;
   /** Inside a batch: throws `WriteRefused` if the write rules refuse its edits so far. */

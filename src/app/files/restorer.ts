@@ -17,7 +17,7 @@ import { keyPrefix, typed } from '../../../crdts/encoding/path.ts';
 import { live } from '../live/values.ts';
 import { hostOf } from '../../../crdts/handles/host-owner.ts';
 import { sourceOf } from '../live/source.ts';
-import { type FileKeeper, keepFiles, type Losers, removalOfFiles } from '../live/undo/files.ts';
+import { type FileManager, keepFiles, type Losers, removalOfFiles } from '../live/undo/files.ts';
 import { unrecorded } from '../live/unrecorded.ts';
 import { forgetWrittenBack, reportLost, type WrittenBack, writtenBackIn } from '../live/written-back.ts';
 import {
@@ -78,14 +78,14 @@ interface Call {
 
 const restorers = new WeakMap<SpaceApi, Restorer>();
 
-/** Returns the one restorer of a store or a space. The first call makes it the keeper of the undo histories. */
+/** Returns the one restorer of a store or a space. The first call makes it the manager of the undo histories. */
 export function restorerOf(store: SpaceApi, access: FilesFeature): Restorer {
   const restorer = restorers.get(store) ?? new Restorer(store, access);
   restorers.set(store, restorer);
   return restorer;
 }
 
-export class Restorer implements FileKeeper {
+export class Restorer implements FileManager {
   readonly store: SpaceApi;
   readonly members: Members;
   /** Aborts when the store closes. */

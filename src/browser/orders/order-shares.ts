@@ -5,12 +5,12 @@
 import type { Path } from '../../../crdts/encoding/path.ts';
 import { isHappened, stockRecordAt } from '../../../crdts/stocks/stock-path.ts';
 import { Refusal } from '../../core/quorum/operations.ts';
-import type { ShareKeeper } from '../../core/replica/stock/keeper.ts';
+import type { ShareManager } from '../../core/replica/stock/share-manager.ts';
 import type { Intent } from './intent.ts';
 
 /** Returns undefined if the share covers the order. */
-export function shortageOf(intents: readonly Intent[], keeper: ShareKeeper): Refusal | undefined {
-  const { holder } = keeper;
+export function shortageOf(intents: readonly Intent[], manager: ShareManager): Refusal | undefined {
+  const { holder } = manager;
   const spent = new Map<string, { readonly map: Path; readonly generation: number; amount: number }>();
   for (const intent of intents) {
     const record = 'amount' in intent ? stockRecordAt(intent.path) : null;
@@ -18,7 +18,7 @@ export function shortageOf(intents: readonly Intent[], keeper: ShareKeeper): Ref
     const { map, generation, line } = record;
     // The device has had another id since the tab decided.
     if (line.writer !== holder)
-      return new Refusal(intent.path, keeper.ledgerOf(map).shortage(holder, intent.amount, true));
+      return new Refusal(intent.path, manager.ledgerOf(map).shortage(holder, intent.amount, true));
     const sum = spent.get(map + generation) ?? { map, generation, amount: 0 };
     spent.set(map + generation, sum);
     // A take that has already happened needs no share, so its two lines cancel out.
@@ -26,7 +26,7 @@ export function shortageOf(intents: readonly Intent[], keeper: ShareKeeper): Ref
     else if (line.sign === '-' || line.sign === '>') sum.amount += intent.amount;
   }
   for (const { map, generation, amount } of spent.values()) {
-    const [ledger, isFenced] = [keeper.ledgerOf(map), keeper.isFenced(map)];
+    const [ledger, isFenced] = [manager.ledgerOf(map), manager.isFenced(map)];
     if (amount > 0 && (isFenced || amount > ledger.balanceOf(holder, generation)))
       return new Refusal(map, ledger.shortage(holder, amount, isFenced));
   }

@@ -251,7 +251,7 @@ export class Orders {
     // An order without `shown`, as from an earlier release, replaces all that its records hold.
     const values = shown && new ShownValues(shown, since, results, this.#engine, made);
     if ('removeUnder' in what) return this.#removeUnder(order, what.removeUnder, values, writeOptions);
-    const shortage = shortageOf(what, this.#host.stocks.keeper);
+    const shortage = shortageOf(what, this.#host.stocks.manager);
     // An order with an operation id may be the retry of the take that used up the share. So the store gets the shortage
     // in place of the edits, and throws it only if the id is new.
     if (shortage !== undefined && operationId === undefined) throw shortage.why;

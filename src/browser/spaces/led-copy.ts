@@ -4,7 +4,7 @@
  */
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { DeviceHome } from '../../api/store/device/connected-space.ts';
-import type { Loaded } from '../../api/store/device/shelf.ts';
+import type { Loaded } from '../../api/store/device/space-storage.ts';
 import { NOTHING, totalOf } from '../../api/store/device/tally.ts';
 import type { FilesFeature } from '../../api/store/features/feature.ts';
 import type { SpaceApi } from '../../api/store/space/space-api.ts';
@@ -32,7 +32,7 @@ export class LedCopy implements Loaded {
   /** The result of `close`, once it is known. */
   #last: { readonly tally: Tally | undefined } | undefined;
 
-  /** See `Shelf.load`. */
+  /** See `SpaceStorage.load`. */
   static async load(copies: TabCopies, home: DeviceHome, name: string, changed: () => void): Promise<LedCopy> {
     const led = new LedCopy(copies, home, name, changed);
     try {

@@ -53,7 +53,7 @@ import { Roster } from './members/roster.ts';
 import type { SpaceHooks } from './space-hooks.ts';
 import { Status } from './status.ts';
 import { Writing } from './writing.ts';
-import { ShareKeeper } from './stock/keeper.ts';
+import { ShareManager } from './stock/share-manager.ts';
 import { Shares } from './stock/shares.ts';
 
 const PACE: Pace = {
@@ -202,7 +202,7 @@ export class Components extends Inputs {
     write: (edits) => this.writing.applyWhole(edits),
     maySend: (path) => this.reach.maySend(path),
   });
-  readonly stocks: ShareKeeper = new ShareKeeper({
+  readonly stocks: ShareManager = new ShareManager({
     shares: this.#shares,
     ofMember: () => this.roleHooks.stocks,
     now: () => this.now,
@@ -236,7 +236,7 @@ export class Components extends Inputs {
     hash: this.options.hash,
     links: this.links,
     shares: this.#shares,
-    keeper: this.stocks,
+    manager: this.stocks,
     tombstones: this.tombstones,
     writing: this.writing,
     history: this.history,

@@ -63,7 +63,7 @@ import type { Freshness } from './members/freshness.ts';
 import type { Rules } from './rules/rules.ts';
 import type { ClockTrouble, WallClock } from './checks/wall-clock.ts';
 import type { Duplicates } from './retries/duplicates.ts';
-import type { ShareKeeper } from './stock/keeper.ts';
+import type { ShareManager } from './stock/share-manager.ts';
 import type { StockStatus } from './stock/audits.ts';
 
 export type IsUnread = (replica: Pick<Core, 'engine' | 'bases'>, tombstone: Dot, nowMs: number) => boolean;
@@ -281,7 +281,7 @@ export interface ReplicaData {
   /** Null in a web page. */
   readonly wallClock: WallClock | null;
   /** This replica's shares of stocks. */
-  readonly stocks: ShareKeeper;
+  readonly stocks: ShareManager;
   /** Reverts the writes that two members have applied. Undefined on a leaf. */
   readonly duplicates: Duplicates | undefined;
   /** Throws `OutsideInterests` or `NotPermitted` if a write at this path would. */

@@ -56,7 +56,7 @@ import { StockAudits } from './stock/audits.ts';
 import { Balancer } from './stock/balancer.ts';
 import { HappenedTakes } from './stock/happened-takes.ts';
 import { HolderAsks } from './stock/holder-asks.ts';
-import type { MemberStocks } from './stock/keeper.ts';
+import type { MemberStocks } from './stock/share-manager.ts';
 import { Reclaims } from './stock/reclaims.ts';
 import { Stopping } from './stock/stopping.ts';
 import { TableFetch } from './members/table-fetch.ts';
@@ -109,7 +109,7 @@ export class MemberRole implements RoleHooks {
     this.journal = journalOf(parts);
     this.lostDeletes = new LostDeletes(core.engine.store);
     const corrupt = (path: Path): void => parts.contents.guard.corrupt(path);
-    const { hash, shares, keeper, shownAt } = parts;
+    const { hash, shares, manager, shownAt } = parts;
     this.#happenedTakes = new HappenedTakes(core.engine, writing, () => now().wallMs);
     const features = ruleFeaturesOf(parts, this.#happenedTakes);
     const ledgerOf: RulesParts['ledgerOf'] = (map) => shares.ledgerOf(map);
@@ -141,9 +141,9 @@ export class MemberRole implements RoleHooks {
     this.stocks = {
       audits: new StockAudits(shares),
       balancer: new Balancer(shares),
-      holderAsks: new HolderAsks(shares, keeper.asks),
+      holderAsks: new HolderAsks(shares, manager.asks),
       reclaims: new Reclaims(shares),
-      stopping: new Stopping(shares, keeper.reviews),
+      stopping: new Stopping(shares, manager.reviews),
     };
     this.wallClock = new WallClock(core);
     this.#baseMaker = new BaseMaker(core, (edit) => writing.applyWhole([edit]), parts.baseIntervals);

@@ -53,7 +53,7 @@ import { holdersOf, seenHere, sessionClock } from './members/seen.ts';
 import type { SpaceHooks } from './space-hooks.ts';
 import type { WallClock } from './checks/wall-clock.ts';
 import type { WriterIds } from './leaves/writer-ids.ts';
-import type { ShareKeeper } from './stock/keeper.ts';
+import type { ShareManager } from './stock/share-manager.ts';
 
 export class Replica implements ReplicaCore {
   readonly admin: NodeOperations;
@@ -74,7 +74,7 @@ export class Replica implements ReplicaCore {
   readonly recovery: Recovery | undefined;
   /** Undefined on a member. */
   readonly returns: Returns | undefined;
-  readonly stocks: ShareKeeper;
+  readonly stocks: ShareManager;
   readonly duplicates: Duplicates | undefined;
   /** Undefined on a leaf. */
   readonly horizon: Horizon | undefined;

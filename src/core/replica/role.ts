@@ -39,7 +39,7 @@ import type { Returns } from './recovery/returns.ts';
 import type { Duplicates } from './retries/duplicates.ts';
 import type { Roster } from './members/roster.ts';
 import type { Rules, RulesParts } from './rules/rules.ts';
-import type { MemberStocks, ShareKeeper } from './stock/keeper.ts';
+import type { MemberStocks, ShareManager } from './stock/share-manager.ts';
 import type { Shares } from './stock/shares.ts';
 import type { Contacts } from './members/contacts.ts';
 import type { WallClock } from './checks/wall-clock.ts';
@@ -54,14 +54,14 @@ export interface RoleParts {
   readonly hash: (bytes: Uint8Array) => Uint8Array;
   readonly links: Links;
   readonly shares: Shares;
-  readonly keeper: Pick<ShareKeeper, 'asks' | 'reviews'>;
+  readonly manager: Pick<ShareManager, 'asks' | 'reviews'>;
   readonly tombstones: Tombstones;
   readonly writing: Writing;
   /** Null on a member. */
   readonly history: History | null;
   /** Components that are created after the role, so its constructor must not use them. */
   readonly replica: BootstrapParts & {
-    readonly write: KeyExpiryParts['replica']['write'];
+    readonly applyEdits: KeyExpiryParts['replica']['applyEdits'];
     readonly requests: Requests;
     readonly roster: Roster;
     readonly removals: { readonly isIdle: boolean };

@@ -1,5 +1,5 @@
 /**
- * Chooses what to restore from directories of backups: the newest good chain of each member (history/shelf.ts). Members may
+ * Chooses what to restore from directories of backups: the newest good chain of each member (history/backup-directory.ts). Members may
  * share a directory, and files may have any name, because the headers link them.
  *
  * A member that a newer backup lists as removed is left out. Its files may be from before an earlier restore, and hold
@@ -155,9 +155,9 @@ function timeInName(path: string): number {
 function seriesOf(files: readonly Listed[]): Listed[][] {
   const latestMs = new Map<string, number>();
   for (const file of files.filter(({ number }) => number > 0).sort((a, b) => a.number - b.number)) {
-    const shelf = file.owner + dirname(file.path);
-    file.orderMs = Math.max(file.orderMs, latestMs.get(shelf) ?? 0);
-    latestMs.set(shelf, file.orderMs);
+    const directory = file.owner + dirname(file.path);
+    file.orderMs = Math.max(file.orderMs, latestMs.get(directory) ?? 0);
+    latestMs.set(directory, file.orderMs);
   }
   const series = new Map<string, Listed[]>();
   for (const file of files.toSorted((a, b) => b.orderMs - a.orderMs || b.number - a.number)) {

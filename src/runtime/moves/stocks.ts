@@ -12,7 +12,7 @@ import { randomUUID } from 'node:crypto';
 import type { Edit } from '../../../crdts/engine/engine.ts';
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import { removalsUnder } from '../../../crdts/handles/handles.ts';
-import type { Host, StockKeeper } from '../../../crdts/handles/host.ts';
+import type { Host, StockManager } from '../../../crdts/handles/host.ts';
 import { endOfPrefix, type Path } from '../../../crdts/encoding/path.ts';
 import { StockHandle } from '../../../crdts/stocks/stock.ts';
 import { Ledger } from '../../../crdts/stocks/stock-ledger.ts';
@@ -38,7 +38,7 @@ export interface StockHosts {
   readonly target: Host<unknown> & { batch(compose: () => unknown): PromiseLike<unknown> };
   readonly space: string;
   /** That of the source. src/api/store/space/taking.ts has the contracts. */
-  readonly keeper: StockKeeper & {
+  readonly manager: StockManager & {
     fetch(
       id: string,
       needs: readonly Need[],
@@ -81,9 +81,9 @@ export class StockMove {
 
   /** Returns the source's edits that give the amount to the carrier, or null if others hold a part of it. */
   spend(): Edit[] | null {
-    const [ledger, { keeper }] = [this.#ledger, this.#hosts];
-    const holder = keeper.writer?.() ?? keeper.holder;
-    if (keeper.isFenced?.(this.#stock.map) === true) return null;
+    const [ledger, { manager }] = [this.#ledger, this.#hosts];
+    const holder = manager.writer?.() ?? manager.holder;
+    if (manager.isFenced?.(this.#stock.map) === true) return null;
     const rest = ledger.amount - ledger.shareOf(this.#carrier);
     return ledger.exists && ledger.shareOf(holder) >= rest ? ledger.give(holder, Number(rest), this.#carrier) : null;
   }
@@ -139,7 +139,7 @@ export class StockMove {
 
 /** Fetches all shares, and calls `spend` in the turn in which they are here. Throws `ShareUnreachable`. */
 export async function withAllShares<Result>(
-  { keeper }: StockHosts,
+  { manager }: StockHosts,
   moves: readonly StockMove[],
   signal: AbortSignal | undefined,
   spend: () => Result,
@@ -147,7 +147,7 @@ export async function withAllShares<Result>(
   const id = randomUUID();
   const needs = new Map(moves.map(({ need }) => [need.map, need]));
   try {
-    await keeper
+    await manager
       .fetch(
         id,
         [...needs.values()].filter(({ amount }) => amount > 0),
@@ -160,7 +160,7 @@ export async function withAllShares<Result>(
       });
     return spend();
   } finally {
-    keeper.done(id);
+    manager.done(id);
   }
 }
 

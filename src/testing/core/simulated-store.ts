@@ -3,7 +3,7 @@ import type { Actor, Dot } from '../../../crdts/causality/dot.ts';
 import type { Edit } from '../../../crdts/engine/engine.ts';
 import { HearsayError, hasCode } from '../../../crdts/errors/error.ts';
 import { Handles, type Host } from '../../../crdts/handles/handles.ts';
-import { removalsUnder, type StockKeeper } from '../../../crdts/handles/host.ts';
+import { removalsUnder, type StockManager } from '../../../crdts/handles/host.ts';
 import type { Lists } from '../../../crdts/lists/list-counts.ts';
 import type { Path } from '../../../crdts/encoding/path.ts';
 import type { Positions } from '../../../crdts/lists/positions.ts';
@@ -92,7 +92,7 @@ class BatchingHost implements Host<void> {
     return this.#drafting.draft === null ? this.#host.lists : this.#drafting.draft.lists;
   }
 
-  get stocks(): StockKeeper | undefined {
+  get stocks(): StockManager | undefined {
     return this.#host.stocks;
   }
 

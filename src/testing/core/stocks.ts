@@ -1,5 +1,5 @@
 /**
- * Simulated clients of stocks. They use the real handle, and wait for the real keeper as a store does
+ * Simulated clients of stocks. They use the real handle, and wait for the real manager as a store does
  * (src/api/store/space/local-stocks.ts, and features/hand-over.ts). These checks apply during a run, and stock-checks.ts
  * has those for its end:
  *
@@ -17,7 +17,7 @@ import { StockHandle } from '../../../crdts/stocks/stock.ts';
 import type { Now } from '../../core/protocol/terms.ts';
 import { unreachable } from '../../core/protocol/unreachable.ts';
 import type { Replica } from '../../core/replica/replica.ts';
-import type { ShareKeeper } from '../../core/replica/stock/keeper.ts';
+import type { ShareManager } from '../../core/replica/stock/share-manager.ts';
 import type { Stopping } from '../../core/replica/stock/stopping.ts';
 import { excuseOf } from '../kit/excuses.ts';
 import { failure } from '../kit/failure.ts';
@@ -52,8 +52,8 @@ interface Wait {
 }
 
 const mapOf = (at: string): Path => typed(prefixOf(at), 'map');
-const keeperOf = ({ core }: SimulatedNode): ShareKeeper => (core as Replica).stocks;
-const stoppingOf = (member: SimulatedNode): Stopping => keeperOf(member).stopping as Stopping;
+const managerOf = ({ core }: SimulatedNode): ShareManager => (core as Replica).stocks;
+const stoppingOf = (member: SimulatedNode): Stopping => managerOf(member).stopping as Stopping;
 
 export class Stocks {
   readonly counts = new Map<string, number>();
@@ -62,7 +62,7 @@ export class Stocks {
   lastRefusal = '';
   readonly #parts: StocksParts;
   readonly #processes: Processes;
-  /** By the id that the keeper knows. */
+  /** By the id that the manager knows. */
   readonly #waits = new Map<string, Wait>();
   /** The members that are handing over, and since when. */
   readonly #closing = new Map<SimulatedNode, number>();
@@ -83,14 +83,14 @@ export class Stocks {
   /** Returns the handle on a running node. A write through it is recorded as `change`. */
   handleOf(node: SimulatedNode, at: string, change = 0): StockHandle<void> {
     const { writes } = this.#parts;
-    const keeper = keeperOf(node);
+    const manager = managerOf(node);
     const host: Host<void> = {
       ...writes.hostOf(node),
       stocks: {
-        holder: keeper.holder,
-        receiver: () => keeper.receiver(),
-        ledgerOf: (map) => keeper.ledgerOf(map),
-        isFenced: (map) => keeper.isFenced(map),
+        holder: manager.holder,
+        receiver: () => manager.receiver(),
+        ledgerOf: (map) => manager.ledgerOf(map),
+        isFenced: (map) => manager.isFenced(map),
       },
       write: (edits) => this.totals.written(at, change, writes.write(node, edits)),
     };
@@ -103,7 +103,7 @@ export class Stocks {
   call(node: SimulatedNode, call: StockCall): boolean {
     if (!this.#isServing(node)) return false;
     const { how, at, amount } = call;
-    if (!keeperOf(node).hasWriter) this.#withKeeper(node, (keeper) => keeper.takeWriter());
+    if (!managerOf(node).hasWriter) this.#withManager(node, (manager) => manager.takeWriter());
     switch (how) {
       case 'add':
         this.handleOf(node, at, amount).add(amount);
@@ -125,8 +125,8 @@ export class Stocks {
         this.#wait(node, call);
         return true;
       case 'release':
-        this.#withKeeper(node, (keeper) => keeper.reserve(mapOf(at), 0));
-        if (node.role === 'leaf') this.#parts.writes.write(node, keeperOf(node).handOver(mapOf(at)));
+        this.#withManager(node, (manager) => manager.reserve(mapOf(at), 0));
+        if (node.role === 'leaf') this.#parts.writes.write(node, managerOf(node).handOver(mapOf(at)));
         return true;
       default:
         return unreachable(how);
@@ -180,7 +180,7 @@ export class Stocks {
     const now = this.#processes.now(node);
     const timeoutMs = Math.max(1, since.monoMs + TAKE_MS - now.monoMs);
     const options = { sinceMs: since.wallMs, timeoutMs, isReserving: call.how !== 'take' };
-    this.#withKeeper(node, ({ wants }) =>
+    this.#withManager(node, ({ wants }) =>
       wants.begin(id, [{ map: mapOf(call.at), amount: call.amount }], options, now),
     );
   }
@@ -193,7 +193,7 @@ export class Stocks {
 
   #poll(id: string, wait: Wait): void {
     const { node, call } = wait;
-    const outcome = keeperOf(node).wants.holdIfReady(id, this.#processes.now(node));
+    const outcome = managerOf(node).wants.holdIfReady(id, this.#processes.now(node));
     if (outcome === false) return;
     const { how, at, amount } = call;
     this.#parts.tell?.(
@@ -212,13 +212,13 @@ export class Stocks {
 
   #endWait(id: string, node: SimulatedNode): void {
     this.#waits.delete(id);
-    this.#withKeeper(node, ({ wants }) => wants.end(id));
+    this.#withManager(node, ({ wants }) => wants.end(id));
   }
 
   #reserve(node: SimulatedNode, { how, at, amount }: StockCall): void {
     const name = `${node.name} ${at}`;
     this.#reserved.set(name, Math.max(amount, this.#reserved.get(name) ?? 0));
-    this.#withKeeper(node, (keeper) => keeper.reserve(mapOf(at), amount, how === 'stand'));
+    this.#withManager(node, (manager) => manager.reserve(mapOf(at), amount, how === 'stand'));
     this.#count('reservations');
   }
 
@@ -238,7 +238,7 @@ export class Stocks {
     for (const [id, wait] of this.#waits) if (wait.node === node) this.#endWait(id, node);
     if (stoppingOf(node).canHandOver) {
       this.#closing.set(node, this.#processes.nowMs);
-      this.#withKeeper(node, () => stoppingOf(node).begin(this.#processes.now(node).monoMs));
+      this.#withManager(node, () => stoppingOf(node).begin(this.#processes.now(node).monoMs));
     } else this.#processes.stop(node);
     return true;
   }
@@ -280,8 +280,8 @@ export class Stocks {
     for (const [id, wait] of this.#waits) if (wait.node === node) this.#waits.delete(id);
   }
 
-  #withKeeper(node: SimulatedNode, work: (keeper: ShareKeeper) => void): void {
-    this.#processes.call(node, (now) => (node.core as Replica).withStocks(now, () => work(keeperOf(node))));
+  #withManager(node: SimulatedNode, work: (manager: ShareManager) => void): void {
+    this.#processes.call(node, (now) => (node.core as Replica).withStocks(now, () => work(managerOf(node))));
     this.#processes.after(node);
   }
 

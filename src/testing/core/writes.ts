@@ -73,8 +73,8 @@ export class Writes {
         return (node.core as Replica | null)?.engine.lists;
       },
       get stocks() {
-        const keeper = (node.core as Replica | null)?.stocks;
-        return { holder: keeper?.holder ?? node.id, isFenced: (map: Path) => keeper?.isFenced(map) === true };
+        const manager = (node.core as Replica | null)?.stocks;
+        return { holder: manager?.holder ?? node.id, isFenced: (map: Path) => manager?.isFenced(map) === true };
       },
       entries: (path) => engine.read(path).entries,
       *scan(start, end, reverse) {

@@ -8,7 +8,7 @@
  * Turns are limited in time while others wait, so that spaces whose holders are down do not block the rest.
  */
 import { idle, type Timer } from '../../../platform/system/timers.ts';
-import type { Loaded } from './shelf.ts';
+import type { Loaded } from './space-storage.ts';
 import type { Slot } from './slot.ts';
 
 /** Closed spaces that are loaded for a turn at the same time. */

@@ -23,7 +23,7 @@ import type { Platform } from '../platform.ts';
 import { LocalSpace, type SpaceOwner } from '../space/local-space.ts';
 import type { LeafMemory } from '../space/readiness.ts';
 import { SpaceApi } from '../space/space-api.ts';
-import type { Loaded } from './shelf.ts';
+import type { Loaded } from './space-storage.ts';
 import { Tallier } from './tally.ts';
 
 /** Present once a member has said that the space is deleted. */

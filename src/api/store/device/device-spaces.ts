@@ -1,6 +1,6 @@
 /**
  * The named spaces of a leaf: which are on the device, which are loaded, and whether everything is saved. It is a feature
- * of the default space, and the same on every platform (shelf.ts).
+ * of the default space, and the same on every platform (space-storage.ts).
  *
  * Invariant: `status().isSaved` is true only if the tally of every space is known and empty.
  */
@@ -22,7 +22,7 @@ import { failureStatusOf, type LocalSpace } from '../space/local-space.ts';
 import { Background } from './background.ts';
 import { entryOf } from './entries.ts';
 import { type LossWatch, watchLosses } from './loss-watch.ts';
-import type { Loaded, Shelf } from './shelf.ts';
+import type { Loaded, SpaceStorage } from './space-storage.ts';
 import type { Versions } from '../../../core/protocol/space-changes.ts';
 import { KeptSpaces } from './kept-spaces.ts';
 import { Slot, type SlotParts } from './slot.ts';
@@ -59,13 +59,13 @@ export class DeviceSpaces<Space extends Loaded> extends Opaque implements Device
   #reported = '';
 
   /** Call `start` next. Until then, nothing counts as saved. */
-  constructor(home: LocalSpace, signIn: SignIn | undefined, shelf: Shelf<Space>) {
+  constructor(home: LocalSpace, signIn: SignIn | undefined, spaceStorage: SpaceStorage<Space>) {
     super();
     this.#home = home;
     this.#signIn = signIn;
     this.#tallier = new Tallier(home);
     this.#kept = new KeptSpaces(home, (versions) => this.#versionsReported(versions));
-    this.#parts = { home, shelf, rightsIn: (name) => this.#rightsIn(name), changed: () => this.#changed() };
+    this.#parts = { home, spaceStorage, rightsIn: (name) => this.#rightsIn(name), changed: () => this.#changed() };
     for (const [name, bytes] of listedIn(home.storage))
       this.#slots.set(name, new Slot(this.#parts, name, entryOf(bytes)));
     home.attach({
@@ -93,7 +93,7 @@ export class DeviceSpaces<Space extends Loaded> extends Opaque implements Device
 
   /** Finds spaces that the list lacks, and starts the work in the background. */
   async start(network: SharedNetwork): Promise<void> {
-    const found = (await this.#parts.shelf.discover?.(this.names())) ?? [];
+    const found = (await this.#parts.spaceStorage.discover?.(this.names())) ?? [];
     this.#isDiscovering = false;
     this.recheck(found);
     if (this.#home.isOver) return;
@@ -238,7 +238,7 @@ export class DeviceSpaces<Space extends Loaded> extends Opaque implements Device
     const { context } = this.#home;
     const present = context.isDestroyed ? [] : this.#present;
     const tallies = context.isDestroyed ? [] : [this.#tallier.read(), ...present.map(({ tally }) => tally)];
-    tallies.push(this.#isDiscovering ? undefined : (this.#parts.shelf.homeFiles?.() ?? NOTHING));
+    tallies.push(this.#isDiscovering ? undefined : (this.#parts.spaceStorage.homeFiles?.() ?? NOTHING));
     const counted = deviceStatusOf(tallies, present.length);
     // Not a sum: a tab reports its work until after the tallies have it.
     const unsent = Math.max(counted.unsent, this.#busyInTabs.length);
@@ -259,7 +259,7 @@ export class DeviceSpaces<Space extends Loaded> extends Opaque implements Device
   }
 
   get #busyInTabs(): readonly string[] {
-    return this.#home.context.isDestroyed ? [] : (this.#parts.shelf.busyInTabs?.() ?? []);
+    return this.#home.context.isDestroyed ? [] : (this.#parts.spaceStorage.busyInTabs?.() ?? []);
   }
 
   /** Makes the open documents of all spaces write their edits. */
@@ -301,7 +301,7 @@ export class DeviceSpaces<Space extends Loaded> extends Opaque implements Device
     const spaces: DeviceSpace[] = [];
     for (const slot of this.#present.sort((a, b) => (a.name < b.name ? -1 : 1))) {
       const { name, failure } = slot;
-      const bytes = await this.#parts.shelf.sizeOf(name);
+      const bytes = await this.#parts.spaceStorage.sizeOf(name);
       const why = failureStatusOf(failure, slot.loaded?.stall);
       const kept = this.#kept.names.includes(name) && { isFetched: slot.isFetched };
       spaces.push({ name, ...slot.shownTally, isOpen: slot.pins.size > 0, bytes, failure: why, ...kept });

@@ -11,10 +11,10 @@ import type { LocalSpace } from '../space/local-space.ts';
 import type { SpacesFeature } from '../store.ts';
 import { type ConnectedSpace, connectSpace, type DeviceHome, inSpace } from './connected-space.ts';
 import { DeviceSpaces } from './device-spaces.ts';
-import type { Loaded, Shelf } from './shelf.ts';
+import type { Loaded, SpaceStorage } from './space-storage.ts';
 
 /** Where the spaces are stored. */
-export interface SpaceStorages extends Pick<Shelf<Loaded>, 'erase' | 'sizeOf' | 'discover'> {
+export interface SpaceStorages extends Pick<SpaceStorage<Loaded>, 'erase' | 'sizeOf' | 'discover'> {
   open(name: string): Promise<{ readonly storage: Storage; readonly dir?: string }>;
 }
 

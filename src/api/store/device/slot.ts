@@ -4,7 +4,7 @@ import { HISTORY_LOST } from '../../../core/cluster/space-grants.ts';
 import { failureOf } from '../../../runtime/node/failure.ts';
 import type { LostSpace, Tally } from '../../types/device.ts';
 import type { LocalSpace } from '../space/local-space.ts';
-import type { Loaded, Shelf } from './shelf.ts';
+import type { Loaded, SpaceStorage } from './space-storage.ts';
 import { type Entry, saveEntry } from './entries.ts';
 import { NOTHING, totalOf } from './tally.ts';
 
@@ -14,7 +14,7 @@ const RETRY_MS = 30_000;
 export interface SlotParts<Space extends Loaded> {
   /** The default space, which stores the list. */
   readonly home: LocalSpace;
-  readonly shelf: Shelf<Space>;
+  readonly spaceStorage: SpaceStorage<Space>;
   /** Returns `Entry.rights` for the current token. Undefined while no token is known. */
   readonly rightsIn: (name: string) => string | undefined;
   readonly changed: () => void;
@@ -180,7 +180,7 @@ export class Slot<Space extends Loaded> {
     if (this.loaded !== undefined && this.loaded.tally() === undefined) await this.unload();
     if (this.loaded !== undefined) return this.loaded;
     if (this.isErasing) await this.erase();
-    const { home, shelf } = this.#parts;
+    const { home, spaceStorage } = this.#parts;
     const wasListed = this.#entry !== undefined;
     this.loadedMs = performance.now();
     this.#fetchedVersion = this.reportedVersion;
@@ -188,7 +188,7 @@ export class Slot<Space extends Loaded> {
       home.checkOpen();
       await this.#save(this.mayHaveShares ? { hasShares: true } : {});
       this.isPresent = true;
-      this.loaded = await shelf.load(this.name, () => this.#observe());
+      this.loaded = await spaceStorage.load(this.name, () => this.#observe());
     } catch (cause) {
       const error = this.#failed(cause);
       if (error.code === 'UserMismatch' && !wasListed) await this.#forget();
@@ -257,7 +257,7 @@ export class Slot<Space extends Loaded> {
     try {
       await Promise.all([discarded, this.#save({ isErasing: true })]);
       this.#tally = NOTHING;
-      await this.#parts.shelf.erase(this.name);
+      await this.#parts.spaceStorage.erase(this.name);
       await this.#forget();
     } catch (cause) {
       this.isDue = true;

@@ -17,7 +17,7 @@ import type { BackupHeader } from '../../../runtime/backup/format.ts';
 import type { KeptBackup } from '../../../runtime/backup/history/contract.ts';
 import { coversSpace } from '../../../runtime/backup/history/deletes.ts';
 import type { Schedule } from '../../../runtime/backup/history/schedule.ts';
-import { reserveOf, type Shelved } from '../../../runtime/backup/history/shelf.ts';
+import { reserveOf, type StoredBackup } from '../../../runtime/backup/history/backup-directory.ts';
 import { headerIn } from '../../../runtime/backup/reading.ts';
 import { restore } from '../../../runtime/backup/restore.ts';
 import { ReadOnlyStore } from '../read-only.ts';
@@ -94,9 +94,9 @@ export class BackupCopies {
   }
 
   async #make(id: string, signal: AbortSignal): Promise<Copy> {
-    const { shelf } = this.#schedule;
-    const isIt = ({ backup }: Shelved): boolean => backup.id === id;
-    const chain = shelf.chains.find((each) => each.some(isIt)) ?? [];
+    const { directory } = this.#schedule;
+    const isIt = ({ backup }: StoredBackup): boolean => backup.id === id;
+    const chain = directory.chains.find((each) => each.some(isIt)) ?? [];
     const files = chain.slice(0, chain.findIndex(isIt) + 1);
     const last = files.at(-1);
     if (last === undefined)
@@ -105,7 +105,7 @@ export class BackupCopies {
     if (this.#copies.size >= COPIES_MAX)
       throw new HearsayError('Overloaded', `${COPIES_MAX} other backups are being read. Try again later.`);
     await this.#schedule.requireDisk();
-    const dir = shelf.scratch('reading');
+    const dir = directory.scratch('reading');
     try {
       await this.#restore(dir, files, signal);
       const header = await headerIn(last.path);
@@ -117,15 +117,15 @@ export class BackupCopies {
     } catch (error) {
       await removePath(dir);
       const broken = files.find(({ path }) => hasCode(error, ['BackupBroken']) && factOf(error) === path);
-      if (broken !== undefined) shelf.markBroken(broken);
+      if (broken !== undefined) directory.markBroken(broken);
       if (hasCode(error, ['StorageFull'])) throw this.#noRoom();
       if (hasCode(error, ['BackupBroken', 'StorageClosed'])) throw error;
       throw new HearsayError('BackupFailed', `Cannot read ${last.backup.file} (${messageOf(error)}).`, {}, error);
     }
   }
 
-  /** A copy may take half of the space that backups leave free. Otherwise a full shelf could not be read. */
-  async #restore(dir: string, files: readonly Shelved[], closing: AbortSignal): Promise<void> {
+  /** A copy may take half of the space that backups leave free. Otherwise a full backup directory could not be read. */
+  async #restore(dir: string, files: readonly StoredBackup[], closing: AbortSignal): Promise<void> {
     const full = new AbortController();
     const onProgress = (): void => {
       const { bavail, blocks, bsize } = statfsSync(this.#dir);

@@ -49,7 +49,7 @@ export function memberBackups(
     const start = keysPrefix(prefix);
     await schedule.list();
     const choose = (closing: AbortSignal): Promise<Pick<Undeleted, 'backup' | 'earlier'>> =>
-      chooseBackup(schedule.shelf, target, { start, space, withParts, signal: AbortSignal.any([signal, closing]) });
+      chooseBackup(schedule.directory, target, { start, space, withParts, signal: AbortSignal.any([signal, closing]) });
     const chosen = asked.backup === undefined ? await schedule.inTurn(choose) : undefined;
     const [id, earlier] = [asked.backup ?? chosen?.backup?.id, chosen?.earlier ?? []];
     const none = new KeyTally();
@@ -68,7 +68,7 @@ export function memberBackups(
     const { backup, engine: source, release } = await copies.open(id, space);
     try {
       const expired = await schedule.inTurn((closing) =>
-        scanForExpired(schedule.shelf, id, recordsOf(source), {
+        scanForExpired(schedule.directory, id, recordsOf(source), {
           start,
           space,
           signal: AbortSignal.any([signal, closing]),

@@ -2,7 +2,7 @@
  * The stocks of a space that runs in this process. A *stock* is a counter that never falls below zero. Its *ledger*
  * divides the amount into *shares*, which replicas hold. A stock is identified by `map`, the path of the map that stores it.
  *
- * The *keeper* (src/core/replica/stock/keeper.ts) moves shares between replicas. It is synchronous, so this class turns
+ * The *manager* (src/core/replica/stock/share-manager.ts) moves shares between replicas. It is synchronous, so this class turns
  * its state into promises: `until` registers a check, and `moved` runs the checks again. taking.ts has the contract of
  * `fetch` and `done`.
  *
@@ -14,7 +14,7 @@ import type { ReserveOptions } from '../../../../crdts/handles/host.ts';
 import { endOfPrefix, keyPrefix, type Path } from '../../../../crdts/encoding/path.ts';
 import type { Ledger } from '../../../../crdts/stocks/stock-ledger.ts';
 import { placeOfStock, stockPrefix } from '../../../../crdts/stocks/stock-path.ts';
-import type { ShareKeeper } from '../../../core/replica/stock/keeper.ts';
+import type { ShareManager } from '../../../core/replica/stock/share-manager.ts';
 import { clamped } from '../../../core/replica/stock/shares.ts';
 import type { Need } from '../../../core/replica/stock/wants.ts';
 import { check, checkWait } from '../../../platform/system/checks.ts';
@@ -28,7 +28,7 @@ export const RETURN_MS = 3_000;
 
 export interface LocalStocksParts {
   readonly node: Node;
-  readonly keeper: ShareKeeper;
+  readonly manager: ShareManager;
   /** Whether reads under this prefix show what the replica has. False if, for example, an open batch has edits there. */
   readonly isPlain: (prefix: Path) => boolean;
   /** Whether a write with this operation id has already been applied. */
@@ -41,7 +41,7 @@ export interface LocalStocksParts {
 type Check = () => boolean | HearsayError;
 
 export class LocalStocks implements SpaceStocks {
-  readonly keeper: ShareKeeper;
+  readonly manager: ShareManager;
   readonly #parts: LocalStocksParts;
   readonly #node: Node;
   readonly #waiters = new Waiters<Check, true | HearsayError>();
@@ -49,33 +49,33 @@ export class LocalStocks implements SpaceStocks {
   constructor(parts: LocalStocksParts) {
     this.#parts = parts;
     this.#node = parts.node;
-    this.keeper = parts.keeper;
+    this.manager = parts.manager;
   }
 
   get holder(): string {
-    return this.keeper.holder;
+    return this.manager.holder;
   }
 
   /** Like `holder`, but first settles the id, which a leaf's first event could otherwise still change. */
   writer(): string {
-    if (!this.keeper.hasWriter && this.#node.state === 'open') this.#node.keepAll(() => this.keeper.takeWriter());
+    if (!this.manager.hasWriter && this.#node.state === 'open') this.#node.keepAll(() => this.manager.takeWriter());
     return this.holder;
   }
 
   /** Returns the member whose share an addition raises, or undefined if it raises this replica's own share. */
   receiver(map: Path): string | undefined {
-    const receiver = this.keeper.receiver();
+    const receiver = this.manager.receiver();
     return receiver === undefined || keepsAddition(map) ? undefined : receiver;
   }
 
-  /** Returns undefined if the keeper's ledger may differ from what a read shows (see `isPlain`). */
+  /** Returns undefined if the manager's ledger may differ from what a read shows (see `isPlain`). */
   ledgerOf(map: Path): Ledger | undefined {
-    return this.#parts.isPlain(stockPrefix(map)) ? this.keeper.ledgerOf(map) : undefined;
+    return this.#parts.isPlain(stockPrefix(map)) ? this.manager.ledgerOf(map) : undefined;
   }
 
   /** Whether the ledger may overstate this replica's share, for example because the share was reclaimed. */
   isFenced(map: Path): boolean {
-    return this.keeper.isFenced(map);
+    return this.manager.isFenced(map);
   }
 
   // ---------------------------------------------------------------- waiting
@@ -92,7 +92,7 @@ export class LocalStocks implements SpaceStocks {
     this.#waiters.rejectAll(error);
   }
 
-  /** Waits until `check` passes. It sets no timer: either the keeper's deadline or `signal` must end the wait. */
+  /** Waits until `check` passes. It sets no timer: either the manager's deadline or `signal` must end the wait. */
   async until(check: Check, signal: AbortSignal | undefined): Promise<void> {
     const outcome = check() || (await this.#waiters.wait(check, { signal }));
     if (outcome !== true) throw outcome;
@@ -100,12 +100,12 @@ export class LocalStocks implements SpaceStocks {
 
   async fetch(id: string, needs: readonly Need[], options: FetchOptions): Promise<boolean> {
     const { timeoutMs = QUORUM_TIMEOUT_MS, signal, operationId, sinceMs, isReserving } = options;
-    const { wants } = this.keeper;
+    const { wants } = this.manager;
     const isRepeated = (): boolean => operationId !== undefined && this.#parts.isRepeated(operationId);
     signal?.throwIfAborted();
     for (const { map } of needs) this.#parts.checkWritable(map);
     if (isRepeated()) return true;
-    // The keeper creates one want per need, and only wants have deadlines. It would keep a caller without needs for ever.
+    // The manager creates one want per need, and only wants have deadlines. It would keep a caller without needs for ever.
     if (needs.length === 0) return false;
     this.#node.disk.checkRoom();
     this.writer();
@@ -117,7 +117,7 @@ export class LocalStocks implements SpaceStocks {
   }
 
   done(id: string): void {
-    this.#node.run(() => this.keeper.wants.end(id));
+    this.#node.run(() => this.manager.wants.end(id));
   }
 
   /** Runs an import or a stocktake while no other connected member runs one (stock-turns.ts). */
@@ -129,11 +129,11 @@ export class LocalStocks implements SpaceStocks {
 
   async reserve(map: Path, amount: number, { isStanding = false, ...options }: ReserveOptions = {}): Promise<void> {
     checkWait(options);
-    const { keeper } = this;
+    const { manager } = this;
     const isMember = this.#node.subject().identity.self.role === 'member';
     check('isStanding', isStanding, typeof isStanding === 'boolean', 'true or false');
     check('isStanding', isStanding, !(isStanding && isMember), 'false on a member, which keeps an even share anyway');
-    if (!keeper.isResident && isMember)
+    if (!manager.isResident && isMember)
       throw new HearsayError('NotPermitted', 'This member does not hold the data, so it cannot keep a share of it.');
     const id = Math.random().toString(36);
     try {
@@ -143,7 +143,7 @@ export class LocalStocks implements SpaceStocks {
           if (!isStanding || !hasCode(error, ['SoldOut', 'ShareUnreachable'])) throw error;
         },
       );
-      this.#node.change((replica, at) => replica.withStocks(at, () => keeper.reserve(map, amount, isStanding)));
+      this.#node.change((replica, at) => replica.withStocks(at, () => manager.reserve(map, amount, isStanding)));
     } finally {
       this.done(id);
     }
@@ -151,21 +151,21 @@ export class LocalStocks implements SpaceStocks {
   }
 
   async release(map: Path): Promise<void> {
-    const { keeper } = this;
+    const { manager } = this;
     this.#node.disk.checkRoom();
-    this.#node.change(() => keeper.reserve(map, 0));
-    const edits = keeper.isResident ? [] : keeper.handOver(map);
+    this.#node.change(() => manager.reserve(map, 0));
+    const edits = manager.isResident ? [] : manager.handOver(map);
     await (edits.length > 0 ? this.#node.write(edits) : this.#node.flush());
   }
 
   /** The number of stocks in which a leaf has a share. */
   get heldCount(): number {
-    return this.#node.state === 'open' ? this.keeper.held().length : 0;
+    return this.#node.state === 'open' ? this.manager.held().length : 0;
   }
 
   /** Whether a share for a standing reserve may be on its way to this leaf. */
   get isRefilling(): boolean {
-    return this.#node.state === 'open' && this.keeper.isRefilling;
+    return this.#node.state === 'open' && this.manager.isRefilling;
   }
 
   /** Like `heldCount`, after `returnAll`. An unanswered refill counts as one, because its share may be on its way here. */
@@ -175,18 +175,18 @@ export class LocalStocks implements SpaceStocks {
 
   /** Stops the refills of standing reserves, until `resumeRefills`. */
   pauseRefills(): void {
-    this.keeper.pauseRefills();
+    this.manager.pauseRefills();
   }
 
   resumeRefills(): void {
-    this.#node.run(() => this.keeper.resumeRefills());
+    this.#node.run(() => this.manager.resumeRefills());
   }
 
   /** A leaf's current shares, as `fetchBack` takes them. */
   get shares(): Need[] {
-    const { keeper } = this;
-    const held = this.#node.state === 'open' ? keeper.held() : [];
-    return held.map((map) => ({ map, amount: clamped(keeper.ledgerOf(map).shareOf(keeper.holder)) }));
+    const { manager } = this;
+    const held = this.#node.state === 'open' ? manager.held() : [];
+    return held.map((map) => ({ map, amount: clamped(manager.ledgerOf(map).shareOf(manager.holder)) }));
   }
 
   /**
@@ -194,9 +194,9 @@ export class LocalStocks implements SpaceStocks {
    * open for seconds, and a share that is given away then is of use to nobody. So a member must answer a read first.
    */
   async countStuck(): Promise<number> {
-    const { keeper } = this;
-    const held = this.#node.state === 'open' ? keeper.held() : [];
-    const returnable = held.filter((map) => keeper.handOver(map).length > 0);
+    const { manager } = this;
+    const held = this.#node.state === 'open' ? manager.held() : [];
+    const returnable = held.filter((map) => manager.handOver(map).length > 0);
     const [first] = returnable;
     if (first === undefined) return held.length;
     const start = keyPrefix(placeOfStock(first).key);
@@ -227,7 +227,7 @@ export class LocalStocks implements SpaceStocks {
 
   #returnHeld(): Promise<void> | undefined {
     const node = this.#node;
-    const returns = node.state === 'open' ? this.keeper.held().map((map) => this.keeper.handOver(map)) : [];
+    const returns = node.state === 'open' ? this.manager.held().map((map) => this.manager.handOver(map)) : [];
     return returns.some((edits) => edits.length > 0) ? this.#send(returns).catch(() => {}) : undefined;
   }
 

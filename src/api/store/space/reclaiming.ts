@@ -26,8 +26,8 @@ export async function reclaim(
   check('holder', idOrName, typeof idOrName === 'string', 'a node id of 32 hexadecimal digits, or a name');
   check('prefix', prefix, typeof prefix === 'string', 'a string');
   check('dryRun', dryRun, typeof dryRun === 'boolean', 'true or false');
-  const { keeper } = stocks;
-  const { reclaims } = keeper;
+  const { manager } = stocks;
+  const { reclaims } = manager;
   if (reclaims === undefined) throw notResident();
   const isId = isHolder(idOrName) && idOrName.length === 32;
   const holder = isId ? idOrName : await holderNamed(node, idOrName, prefix, signal);
@@ -40,7 +40,7 @@ export async function reclaim(
     for (const map of stocksUnder(node.subject(), prefix)) {
       if (map === undefined) await nextTurn();
       signal?.throwIfAborted();
-      const amount = map === undefined ? 0 : Number(keeper.ledgerOf(map).shareOf(holder));
+      const amount = map === undefined ? 0 : Number(manager.ledgerOf(map).shareOf(holder));
       if (map === undefined || amount === 0) continue;
       if (!dryRun) node.write(reclaims.editsFor(map, holder));
       total += amount;

@@ -4,14 +4,14 @@
  * member has what the others had.
  */
 import { hasCode, type HearsayError } from '../../../../crdts/errors/error.ts';
-import type { ShareKeeper } from '../../../core/replica/stock/keeper.ts';
+import type { ShareManager } from '../../../core/replica/stock/share-manager.ts';
 import { type Reclaims, TURN } from '../../../core/replica/stock/reclaims.ts';
 import { QUORUM_TIMEOUT_MS } from '../../../runtime/node/limits.ts';
 import type { Node } from '../../../runtime/node/node.ts';
 
 /** See local-stocks.ts. */
 interface Stocks {
-  readonly keeper: ShareKeeper;
+  readonly manager: ShareManager;
   until(check: () => boolean | HearsayError, signal: AbortSignal): Promise<void>;
 }
 
@@ -25,7 +25,7 @@ export async function inTurn<Result>(
   work: () => Promise<Result>,
   signal: AbortSignal,
 ): Promise<Result> {
-  const { reclaims, isResident } = stocks.keeper;
+  const { reclaims, isResident } = stocks.manager;
   if (reclaims === undefined || !isResident) return work();
   while (!(await claim(node, stocks, reclaims, signal))) {
     await new Promise((resolve) => setTimeout(resolve, Math.random() * PAUSE_MS_MAX));

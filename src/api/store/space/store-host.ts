@@ -95,7 +95,7 @@ export class StoreHost implements Host<Write> {
     this.#operations = new Operations(engine, identity);
     this.stocks = new LocalStocks({
       node,
-      keeper: replica.stocks,
+      manager: replica.stocks,
       isPlain: (prefix) =>
         this.#showsEngine &&
         !context.isDestroyed &&

@@ -7,7 +7,7 @@
  */
 import type { Dot } from '../../../../crdts/causality/dot.ts';
 import { HearsayError, hasCode } from '../../../../crdts/errors/error.ts';
-import type { ReserveOptions, StockKeeper } from '../../../../crdts/handles/host.ts';
+import type { ReserveOptions, StockManager } from '../../../../crdts/handles/host.ts';
 import { type Path, typed } from '../../../../crdts/encoding/path.ts';
 import { Ledger, type LedgerSource } from '../../../../crdts/stocks/stock-ledger.ts';
 import { prefixOf } from '../../../core/inspect/names.ts';
@@ -22,8 +22,8 @@ export interface FetchOptions extends Omit<WantOptions, 'timeoutMs'>, WaitOption
   readonly operationId?: string | undefined;
 }
 
-/** The keeper of a space, wherever that is open. */
-export interface SpaceStocks extends StockKeeper {
+/** The manager of a space, wherever that is open. */
+export interface SpaceStocks extends StockManager {
   reserve(map: Path, amount: number, options?: ReserveOptions): Promise<void>;
   release(map: Path): Promise<void>;
   /** True in a follower tab. */

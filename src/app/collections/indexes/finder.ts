@@ -32,7 +32,7 @@ import type { Table, TableCursor } from '../reading/table.ts';
 import { canLookUp, type Group } from '../relations/unique-groups.ts';
 import { allCandidates, type Candidate, sortedCandidates } from './candidates.ts';
 import { bestFit, type Fit } from './fit.ts';
-import { hasSameDefaults } from './keeper.ts';
+import { hasSameDefaults } from './index-manager.ts';
 import { PartReader } from './keys.ts';
 import { entriesIn, idOfName, Layout, nameOfId } from './layout.ts';
 import { Lookup, type WithEntries } from './lookup.ts';
@@ -157,14 +157,14 @@ export class Indexes {
       if (result !== undefined) return result;
     } catch (error) {
       if (!(error instanceof CorruptIndex || (error as HearsayError).code === 'Malformed')) throw error;
-      this.#upkeep.keeperOf(this.#layout!)?.discard();
+      this.#upkeep.managerOf(this.#layout!)?.discard();
     }
     this.#upkeep.wake(this.#shrinkIfReady);
     return undefined;
   }
 
   readonly #shrinkIfReady = (): void => {
-    if (this.#upkeep.keeperOf(this.#layout!)?.stored?.head.buildFrom === null) this.#table.shrink();
+    if (this.#upkeep.managerOf(this.#layout!)?.stored?.head.buildFrom === null) this.#table.shrink();
   };
 
   #completeSet({ engine, indexSets }: Observed): StoredSet | undefined {

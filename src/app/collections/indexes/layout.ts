@@ -3,7 +3,7 @@
  * index describes the store, and a query adds what its view shows differently (finder.ts).
  *
  * An index with a set has one entry per element, or one with an absent value if the set is empty. The index of words
- * follows the others, and has an entry for each word of the `search` fields (word-keeper.ts).
+ * follows the others, and has an entry for each word of the `search` fields (word-index-manager.ts).
  *
  * Entries do not depend on other rows, so an orphan has them too (relations.ts). They end with the row's cascading
  * references, by which a count leaves orphans out without reading rows. With a trash, they also end with the row's mark,

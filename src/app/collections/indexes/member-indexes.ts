@@ -1,7 +1,7 @@
 /**
  * The indexes that a member keeps in one space for its write rules and its HTTP clients, whether or not its program uses the space.
  *
- * A collection that a rule names gets a keeper as soon as it has rows. Any other, such as one under a prefix, gets a keeper when it is
+ * A collection that a rule names gets a manager as soon as it has rows. Any other, such as one under a prefix, gets a manager when it is
  * asked for and is not small. So a space without such rows stores nothing, and costs one lookup per collection when it is loaded.
  * A build does not keep the space loaded. It continues at the next load.
  */
@@ -15,7 +15,7 @@ import type { Definition } from '../schema/definition.ts';
 import type { QueryPlan } from '../queries/query-plan.ts';
 import type { ValidRow } from '../queries/row-list.ts';
 import { SETS_MAX } from './catalog.ts';
-import type { IndexKeeper } from './keeper.ts';
+import type { IndexManager } from './index-manager.ts';
 import { idOfName, Layout } from './layout.ts';
 import { wayOf } from './search.ts';
 import { CorruptIndex, type StoredSet } from './stored-set.ts';
@@ -60,8 +60,8 @@ export class MemberIndexes implements IndexesFeature {
   readonly #definitions: readonly Definition[];
   /** The collections of the rules that have no rows so far. */
   readonly #empty: Set<Layout>;
-  /** The keepers that `prepare` has not seen yet. */
-  readonly #new: IndexKeeper[] = [];
+  /** The managers that `prepare` has not seen yet. */
+  readonly #new: IndexManager[] = [];
   #askedCount = 0;
   #upkeep: Upkeep | undefined;
 
@@ -87,18 +87,18 @@ export class MemberIndexes implements IndexesFeature {
     this.#upkeep?.stop();
   }
 
-  #keep(layout: Layout): IndexKeeper | undefined {
+  #keep(layout: Layout): IndexManager | undefined {
     this.#empty.delete(layout);
     const upkeep = (this.#upkeep ??= upkeepIn(this.#space));
     upkeep.add(layout);
-    const keeper = upkeep.keeperOf(layout);
-    if (keeper !== undefined) this.#new.push(keeper);
-    return keeper;
+    const manager = upkeep.managerOf(layout);
+    if (manager !== undefined) this.#new.push(manager);
+    return manager;
   }
 
   /** An upload has thousands of batches in one turn. The first step of a build therefore cannot wait for the background. */
   prepare(): void {
-    for (const keeper of this.#new.splice(0)) keeper.step();
+    for (const manager of this.#new.splice(0)) manager.step();
     this.#upkeep?.update();
   }
 
@@ -109,22 +109,22 @@ export class MemberIndexes implements IndexesFeature {
 
   /** The definition must have indexes. Returns 'later' while the index is built or a large delete runs, and undefined if the collection has to be scanned. */
   usable(definition: Definition): Usable | 'later' | undefined {
-    const keeper = this.#keeperOf(definition);
-    if (keeper?.isAlive !== true) return undefined;
+    const manager = this.#managerOf(definition);
+    if (manager?.isAlive !== true) return undefined;
     const layout = layoutOf(definition);
-    const stored = keeper.ready;
+    const stored = manager.ready;
     if (stored === undefined) this.#upkeep!.wake();
     const unindexed = stored && this.#unindexed(layout, stored);
     return stored && unindexed ? { layout, stored, unindexed } : 'later';
   }
 
-  #keeperOf(definition: Definition): IndexKeeper | undefined {
+  #managerOf(definition: Definition): IndexManager | undefined {
     const known = layouts.get(definition);
-    const keeper = known && this.#upkeep?.keeperOf(known);
-    if (keeper !== undefined || !this.hasMoreRecords(keysPrefix(`${definition.name}/`), SMALL_RECORDS)) return keeper;
+    const manager = known && this.#upkeep?.managerOf(known);
+    if (manager !== undefined || !this.hasMoreRecords(keysPrefix(`${definition.name}/`), SMALL_RECORDS)) return manager;
     const layout = layoutOf(definition);
     const hasRoom = (): boolean => this.#empty.has(layout) || this.#askedCount++ < ASKED_MAX;
-    return this.#upkeep?.keeperOf(layout) ?? (hasRoom() ? this.#keep(layout) : undefined);
+    return this.#upkeep?.managerOf(layout) ?? (hasRoom() ? this.#keep(layout) : undefined);
   }
 
   #unindexed({ prefix }: Layout, stored: StoredSet): Set<string> | undefined {
@@ -141,7 +141,7 @@ export class MemberIndexes implements IndexesFeature {
 
   /** Call if `isCorruptIndex`. The index is built again. */
   discard({ layout }: Usable): void {
-    this.#upkeep!.keeperOf(layout)!.discard();
+    this.#upkeep!.managerOf(layout)!.discard();
     this.#upkeep!.wake();
   }
 

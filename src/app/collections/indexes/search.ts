@@ -13,7 +13,7 @@ import type { Fit } from './fit.ts';
 import { partOf, PartReader } from './keys.ts';
 import { type Layout, PARTS_BYTES_MAX } from './layout.ts';
 import type { StoredSet } from './stored-set.ts';
-import { WILDCARD } from './word-keeper.ts';
+import { WILDCARD } from './word-index-manager.ts';
 
 /** Only the longest prefixes are looked up. The others are tested on the rows. */
 const PREFIXES_MAX = 6;

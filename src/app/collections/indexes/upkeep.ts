@@ -1,5 +1,5 @@
 /**
- * Runs the keepers of one space, and their background work. It follows the store from tab to tab: only the tab that
+ * Runs the managers of one space, and their background work. It follows the store from tab to tab: only the tab that
  * has the store open keeps indexes, and the others read them from their mirrors.
  *
  * Work is done one step at a time, and the next step waits until the last one is durable. So the disk sets the pace.
@@ -9,7 +9,7 @@ import { soon } from '../../../platform/system/timers.ts';
 import { hostOf } from '../../../../crdts/handles/host-owner.ts';
 import type { Source } from '../../live/source.ts';
 import { SETS_MAX, sweep, today } from './catalog.ts';
-import { IndexKeeper, type KeeperHost } from './keeper.ts';
+import { IndexManager, type IndexManagerHost } from './index-manager.ts';
 import type { Layout } from './layout.ts';
 import { throughStalls } from '../../../platform/system/stalled-waits.ts';
 
@@ -35,8 +35,8 @@ const keyOf = ({ prefix, signature }: Layout): string => `${signature} ${prefix}
 export class Upkeep {
   readonly #space: IndexedSpace;
   readonly #layouts = new Map<string, Layout>();
-  readonly #keepers = new Map<string, IndexKeeper>();
-  /** The replica that the keepers belong to. */
+  readonly #managers = new Map<string, IndexManager>();
+  /** The replica that the managers belong to. */
   #replica: Observed | undefined;
   /** Called once, when no work is left. */
   readonly #whenIdle = new Set<() => void>();
@@ -64,7 +64,7 @@ export class Upkeep {
     return this.#isStopped || this.#source?.isClosed === true;
   }
 
-  readonly #host: KeeperHost = {
+  readonly #host: IndexManagerHost = {
     withoutWrites: (run) => (this.#source ? this.#source.withoutWrites(run) : run()),
     wake: () => this.wake(),
   };
@@ -89,9 +89,9 @@ export class Upkeep {
   }
 
   /** Returns undefined in a follower tab. */
-  keeperOf(layout: Layout): IndexKeeper | undefined {
+  managerOf(layout: Layout): IndexManager | undefined {
     this.#attach();
-    return this.#keepers.get(keyOf(layout));
+    return this.#managers.get(keyOf(layout));
   }
 
   /** Indexes the rows of the open batch now. The entries become part of that batch. */
@@ -106,19 +106,19 @@ export class Upkeep {
     }
   }
 
-  /** Gives each layout a keeper, and returns the replica. Returns undefined if this tab cannot write to it. */
+  /** Gives each layout a manager, and returns the replica. Returns undefined if this tab cannot write to it. */
   #attach(): Observed | undefined {
     const { observed } = this;
     const replica = observed?.isMirror === true ? undefined : observed;
     if (replica !== this.#replica) {
       this.#replica = replica;
-      this.#keepers.clear();
+      this.#managers.clear();
       this.#idleDay = 0;
     }
-    if (replica === undefined || this.#keepers.size === this.#layouts.size) return replica;
+    if (replica === undefined || this.#managers.size === this.#layouts.size) return replica;
     try {
       for (const [key, layout] of this.#layouts)
-        if (!this.#keepers.has(key)) this.#keepers.set(key, new IndexKeeper(layout, replica, this.#host));
+        if (!this.#managers.has(key)) this.#managers.set(key, new IndexManager(layout, replica, this.#host));
     } catch {
       // The storage is closed or has failed. Whoever reads it next gets the error.
     }
@@ -154,9 +154,9 @@ export class Upkeep {
   #step(): boolean {
     const replica = this.#attach();
     if (replica === undefined) return false;
-    for (const keeper of this.#keepers.values()) if (keeper.step()) return true;
+    for (const manager of this.#managers.values()) if (manager.step()) return true;
     // Writes may be waiting for another collection's build, and nothing waits for words.
-    for (const keeper of this.#keepers.values()) if (keeper.stepWords()) return true;
+    for (const manager of this.#managers.values()) if (manager.stepWords()) return true;
     return sweep(replica.engine.store, replica.indexSets);
   }
 }

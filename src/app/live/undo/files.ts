@@ -1,8 +1,8 @@
 /**
  * Files in an undo history. The key of a file holds only its *description*, and members store the contents. They free
  * the contents of a deleted or replaced file, so writing its description back would list a file that cannot be read.
- * The history therefore asks a *keeper*, src/app/files/restorer.ts, to keep the contents and to bring the file back.
- * `filesOf` starts the keeper, and so does the first file change.
+ * The history therefore asks a *manager*, src/app/files/restorer.ts, to keep the contents and to bring the file back.
+ * `filesOf` starts the manager, and so does the first file change.
  *
  * A step has a file change if `files.put` or `files.delete` reports one, or if any write removes a description.
  */
@@ -48,7 +48,7 @@ export interface FileChange {
   readonly atMs: number;
 }
 
-export interface FileKeeper {
+export interface FileManager {
   /** The file that the key holds for this user, once all calls of `restore` have finished. */
   current(key: string): Version;
   /** Keeps the contents of a file that has just been deleted or replaced. */
@@ -61,7 +61,7 @@ export interface FileKeeper {
 
 /** What the files and the histories of one store share. */
 interface Shared {
-  keeper?: FileKeeper;
+  manager?: FileManager;
   readonly listeners: Set<(change: FileChange) => void>;
 }
 
@@ -74,15 +74,15 @@ function sharedOf(source: Source): Shared {
 }
 
 /**
- * Sets the keeper of a store. Returns the function that reports a change to its histories, in which `before` has the
+ * Sets the manager of a store. Returns the function that reports a change to its histories, in which `before` has the
  * winner first. Inside a batch, the change belongs to the step of that batch.
  */
 export function keepFiles(
   source: Source,
-  keeper: FileKeeper,
+  manager: FileManager,
 ): (key: string, before: readonly FileDescription[], after: Version) => void {
   const shared = sharedOf(source);
-  shared.keeper = keeper;
+  shared.manager = manager;
   return (key, [before, ...others], after) => {
     const losers = { before: others, after: [] };
     const change = { key, path: typed(keyPrefix(key), 'register'), before, after, losers, atMs: Date.now() };
@@ -136,7 +136,7 @@ export class UndoFiles {
   /** The changes that were reported during the running batch. */
   readonly #reported = new Map<Path, FileChange>();
 
-  /** `startFiles` provides the keeper, if the store can have files. */
+  /** `startFiles` provides the manager, if the store can have files. */
   constructor(source: Source, startFiles: () => void = () => {}) {
     this.#startFiles = startFiles;
     this.#source = source;
@@ -177,16 +177,16 @@ export class UndoFiles {
     if (this.#reported.size > 0) this.#reported.clear();
   }
 
-  /** Has the keeper keep the contents of the files that these changes have deleted or replaced. */
+  /** Has the manager keep the contents of the files that these changes have deleted or replaced. */
   keep(changes: readonly FileChange[]): void {
-    if (changes.length > 0 && this.#shared.keeper === undefined) this.#startFiles();
+    if (changes.length > 0 && this.#shared.manager === undefined) this.#startFiles();
     for (const { key, before, losers } of changes)
-      for (const file of before ? [before, ...losers.before] : []) this.#shared.keeper?.keep(key, file);
+      for (const file of before ? [before, ...losers.before] : []) this.#shared.manager?.keep(key, file);
   }
 
   /** Adds to the edits of a step what reverts its files. A file that somebody has changed since is left alone. */
   plan(files: readonly FileChange[], recordEdits: readonly Edit[]): Reversal {
-    const { keeper } = this.#shared;
+    const { manager } = this.#shared;
     const host = hostOf(this.#source.store);
     const nowMs = host.nowMs();
     const edits = [...recordEdits];
@@ -199,14 +199,14 @@ export class UndoFiles {
       const entries = host.entries(path);
       const stored = fileIn(path, entries, nowMs);
       const hasOtherValue = stored === undefined && liveEntries(entries, nowMs).length > 0 && !edited.has(path);
-      if (hasOtherValue || keeper === undefined || keeper.current(key)?.file !== after?.file) continue;
+      if (hasOtherValue || manager === undefined || manager.current(key)?.file !== after?.file) continue;
       if (before === undefined) {
         // The step has added the file, so the undo removes its description.
         const isOwn = (each: FileDescription): boolean =>
           [after, ...losers.after].some((own) => own?.file === each.file);
         if (!edited.has(path)) edits.push(removalOfFiles(path, entries, isOwn));
         restored.push(file);
-      } else if (after === undefined && keeper.takeBackDelete(key, before)) {
+      } else if (after === undefined && manager.takeBackDelete(key, before)) {
         // No member has heard of the delete, so the undo writes the descriptions back itself. Each gets an earlier time
         // than the one before it, so the same file wins again.
         for (const [rank, description] of [before, ...losers.before].entries()) {
@@ -216,7 +216,7 @@ export class UndoFiles {
           writtenBack.push({ key, description, atMs: nowMs });
         }
       } else {
-        // Members may have freed the contents, so only the keeper can bring the file back.
+        // Members may have freed the contents, so only the manager can bring the file back.
         restored.push(file);
       }
       changes.push({
@@ -230,8 +230,8 @@ export class UndoFiles {
     }
     noteWrittenBack(this.#source.store, writtenBack);
     const start = (): Promise<unknown> | undefined =>
-      keeper && restored.length > 0
-        ? Promise.all(restored.map(({ key, before, losers }) => keeper.restore(key, before, losers)))
+      manager && restored.length > 0
+        ? Promise.all(restored.map(({ key, before, losers }) => manager.restore(key, before, losers)))
         : undefined;
     return { edits, changes, start };
   }

@@ -46,10 +46,10 @@ export function stockChangesIn(earlier: ReadonlyMap<Path, readonly Entry[]>, hos
  * same undo opens it again, if it does. Throws `SoldOut` or `ShareTooSmall`.
  */
 export function reversalOf({ path, amount }: StockChange, host: Host<unknown>, flag: Entry | undefined): Edit[] | null {
-  const [ledger, keeper] = [generationAt(host, path, flag && [flag]), host.stocks];
-  if (!ledger.exists || keeper === undefined) return null;
-  const writer = keeper.writer?.() ?? keeper.holder;
-  if (amount > 0 && keeper.isFenced?.(stockRecordAt(path)?.map as Path)) throw ledger.shortage(writer, amount, true);
+  const [ledger, manager] = [generationAt(host, path, flag && [flag]), host.stocks];
+  if (!ledger.exists || manager === undefined) return null;
+  const writer = manager.writer?.() ?? manager.holder;
+  if (amount > 0 && manager.isFenced?.(stockRecordAt(path)?.map as Path)) throw ledger.shortage(writer, amount, true);
   if (amount > 0) return ledger.take(writer, amount);
   // The items return to the share that they came from. Unlike an ordinary addition, this does not write the flag:
   // 1. Ann takes 2 items. Bob deletes the stock.

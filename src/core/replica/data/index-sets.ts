@@ -2,9 +2,9 @@
  * The replica's part in the indexes of collections: no change to an indexed row goes unnoticed.
  *
  * An *index set* holds the indexes of one definition. Computing its entries takes the app's validators, so that is the
- * job of a *keeper* (src/app/collections/indexes/keeper.ts). When a batch closes, the keeper gets the rows that have
- * changed. If this process has no keeper, as in the CLI, each such row loses its entries and gets a *stale mark*
- * instead. Queries read marked rows directly, and the next keeper indexes them.
+ * job of a *manager* (src/app/collections/indexes/index-manager.ts). When a batch closes, the manager gets the rows that have
+ * changed. If this process has no manager, as in the CLI, each such row loses its entries and gets a *stale mark*
+ * instead. Queries read marked rows directly, and the next manager indexes them.
  *
  * An older release writes no marks. So each batch also stores a *stamp* of the data, and all sets are dropped if the
  * stamp does not match when the store is opened.
@@ -17,7 +17,7 @@
  *     q set w name → …            the same for its entries in the index of words
  *
  * Invariant: while a set has its head, each row is indexed, marked, changed in the open batch, or ahead of the build.
- * Deleting the head drops the set. A keeper deletes the other keys later.
+ * Deleting the head drops the set. A manager deletes the other keys later.
  */
 import { hasPrefix, toByteString } from '../../../../crdts/encoding/bytes.ts';
 import type { Engine } from '../../../../crdts/engine/engine.ts';
@@ -41,7 +41,7 @@ const BATCH_WORDS_MAX = 20_000;
 /** Returns the prefix of a set's other keys. */
 export const keysOfSet = (head: Key): Key => STAMP_KEY + head.slice(HEADS.length, PREFIX_AT);
 
-/** The values that a keeper writes start with a checksum. */
+/** The values that a manager writes start with a checksum. */
 export const CHECKSUM_BYTES = 3;
 
 /** A row in one index, or one element of its set: the parts of its key, and the kinds of its values (src/app/collections/indexes/keys.ts). */
@@ -157,7 +157,7 @@ export class IndexSets {
   }
 }
 
-/** Beyond the budget, the words are left for the next keeper. */
+/** Beyond the budget, the words are left for the next manager. */
 function eraseWords(store: OrderedStore, keys: Key, name: string, budget: WordBudget): 'erased' | 'left' | 'corrupt' {
   const value = store.get(`${keys}w${name}`);
   if (value === undefined) return 'erased';

@@ -1,4 +1,4 @@
-/** What the parts of the keeper (keeper.ts) have in common: the ledgers, this replica's shares, and its peers. */
+/** What the parts of the manager (share-manager.ts) have in common: the ledgers, this replica's shares, and its peers. */
 import type { Edit } from '../../../../crdts/engine/engine.ts';
 import type { Path } from '../../../../crdts/encoding/path.ts';
 import { Ledger, type LedgerSource } from '../../../../crdts/stocks/stock-ledger.ts';

@@ -9,7 +9,7 @@
  * it could answer, so at most one hands over.
  *
  * This file has both sides of that exchange. balancer.ts makes the gifts, and src/api/store/features/hand-over.ts waits
- * for them. A leaf gets `stopping` too, and only notes it (keeper.ts).
+ * for them. A leaf gets `stopping` too, and only notes it (share-manager.ts).
  */
 import type { Link } from '../../sync/link.ts';
 import { mayHandOver } from './fair-shares.ts';

@@ -33,7 +33,7 @@ import type { BackupHeader } from '../format.ts';
 import { SpaceSums } from '../space-sums.ts';
 import type { KeptBackup } from './contract.ts';
 import { hasData, idPathOf, kindOf, survives } from './missing.ts';
-import { type Chain, piecesIn, type Shelf } from './shelf.ts';
+import { type Chain, piecesIn, type BackupDirectory } from './backup-directory.ts';
 
 export interface Search {
   /** The prefix of the paths. */
@@ -71,11 +71,11 @@ const TURN_RECORDS = 2_000;
 const NULL = encodeValue(null);
 
 /** Yields the deletes of one chain at a time, newest first. Marks a corrupt backup as broken. Throws `AnswerTooLarge`. */
-export async function* deletesIn(shelf: Shelf, search: Search): AsyncGenerator<Delete[]> {
+export async function* deletesIn(directory: BackupDirectory, search: Search): AsyncGenerator<Delete[]> {
   // Chains are visited from newest to oldest, but a chain can only be replayed forwards. The first snapshot of a chain
   // is therefore kept as the successor of the older chain's last snapshot.
   let firstOfNewerChain: Snapshot | undefined;
-  for (const chain of shelf.chains.toReversed()) {
+  for (const chain of directory.chains.toReversed()) {
     const deletes: Delete[] = [];
     const collectDelete = async ({ backup, keys, stocks }: Snapshot, next: Snapshot | undefined): Promise<void> => {
       // Two snapshots share one array of keys if nothing under the prefix changed between them.
@@ -87,7 +87,7 @@ export async function* deletesIn(shelf: Shelf, search: Search): AsyncGenerator<D
     };
     let first: Snapshot | undefined;
     let previous: Snapshot | undefined;
-    for await (const snapshot of replayChain(shelf, chain, search)) {
+    for await (const snapshot of replayChain(directory, chain, search)) {
       if (previous !== undefined) await collectDelete(previous, snapshot);
       first ??= snapshot;
       previous = snapshot;
@@ -110,16 +110,16 @@ async function keysLostIn(next: Snapshot | undefined, keys: readonly Traced[], s
 
 /**
  * Returns the records of `source`, which is the backup `id`, that have since expired according to a later backup. Once
- * they are swept, nothing else tells them from deleted ones. Marks a corrupt backup as broken on the shelf.
+ * they are swept, nothing else tells them from deleted ones. Marks a corrupt backup as broken in the backup directory.
  */
 export async function scanForExpired(
-  shelf: Shelf,
+  directory: BackupDirectory,
   id: string,
   source: RecordReader,
   { start, space, signal }: Omit<Search, 'withParts'>,
 ): Promise<Set<Path>> {
   const expired = new Set<Path>();
-  const files = shelf.chains.flat();
+  const files = directory.chains.flat();
   const nowMs = Date.now();
   const isInSource = (path: Path): boolean =>
     isDeadlinePath(path) ? hasData(source, keyPrefixOf(path)) : isPresent(path, source.entries(path), nowMs);
@@ -140,7 +140,7 @@ export async function scanForExpired(
       }
     } catch (error) {
       if (!hasCode(error, ['BackupBroken'])) throw error;
-      shelf.markBroken(file);
+      directory.markBroken(file);
     }
   }
   return expired;
@@ -166,7 +166,7 @@ interface Snapshot {
  * Yields a snapshot for each backup of the chain, oldest first. Skips the backups that lack the space, and those taken
  * in the middle of a large delete. A corrupt backup is marked as broken and ends the replay, as the rest builds on it.
  */
-async function* replayChain(shelf: Shelf, chain: Chain, search: Search): AsyncGenerator<Snapshot> {
+async function* replayChain(directory: BackupDirectory, chain: Chain, search: Search): AsyncGenerator<Snapshot> {
   const replay = new Replay(search);
   let contents: Omit<Snapshot, 'backup'> | undefined;
   for (const file of chain) {
@@ -179,7 +179,7 @@ async function* replayChain(shelf: Shelf, chain: Chain, search: Search): AsyncGe
       yield { backup: file.backup, ...contents };
     } catch (error) {
       if (!hasCode(error, ['BackupBroken'])) throw error;
-      return shelf.markBroken(file);
+      return directory.markBroken(file);
     }
   }
 }

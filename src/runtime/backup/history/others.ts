@@ -1,4 +1,4 @@
-/** Reads what the backups in a directory cover, whichever member has taken them. shelf.ts lists only a member's own. */
+/** Reads what the backups in a directory cover, whichever member has taken them. backup-directory.ts lists only a member's own. */
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type BackupHeader, SCHEDULED_NAME } from '../format.ts';

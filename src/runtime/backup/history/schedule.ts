@@ -1,5 +1,5 @@
 /**
- * Takes a member's backups when they are due, and keeps their status. shelf.ts has the files.
+ * Takes a member's backups when they are due, and keeps their status. backup-directory.ts has the files.
  *
  * The interval is measured by the monotonic clock, so a wall clock that is set back stops nothing. The wall clock counts
  * too, because the monotonic one stands still while a machine sleeps, and does not span a restart.
@@ -21,7 +21,7 @@ import type { BackupsOperator, BackupsStatus, KeptBackup, TakeBackupOptions } fr
 import { BackupDisk } from './disk.ts';
 import { chainFilesMaxOf, EXTRA_FACTOR, isComplete, isTooShort } from './retention.ts';
 import { RevocationPace } from './revocation-pace.ts';
-import { bytesOf, type Chain, Shelf, type Shelved } from './shelf.ts';
+import { bytesOf, type Chain, BackupDirectory, type StoredBackup } from './backup-directory.ts';
 
 export type BackupSource = (options: BackupOptions) => AsyncIterable<Uint8Array>;
 
@@ -50,7 +50,7 @@ const OVERDUE_SLACK_MS = 60_000;
 const LAST_VERIFY_BYTES_MAX = 32 * 2 ** 20;
 
 export class Schedule implements BackupsOperator {
-  readonly shelf: Shelf;
+  readonly directory: BackupDirectory;
   readonly #parts: ScheduleParts;
   readonly #disk: BackupDisk;
   readonly #revocations: RevocationPace;
@@ -70,7 +70,7 @@ export class Schedule implements BackupsOperator {
     this.#parts = parts;
     this.#revocations = new RevocationPace(parts.config.everyMs);
     this.#disk = new BackupDisk(parts.config.dir, parts.home, parts.logger);
-    this.shelf = new Shelf(parts.config, this.#disk, parts.node, parts.logger);
+    this.directory = new BackupDirectory(parts.config, this.#disk, parts.node, parts.logger);
   }
 
   /** Never rejects: a node must also start while the disk of its backups is broken. */
@@ -81,7 +81,7 @@ export class Schedule implements BackupsOperator {
         { keepMs: config.keepMs, everyMs: config.everyMs },
         'ignoring --backup-keep (backups.keepMs), which is shorter than the time between backups; no backup expires. Note that m means minutes, and mo months',
       );
-    await this.inTurn(() => this.shelf.scan()).catch((error: unknown) => this.#failed(error));
+    await this.inTurn(() => this.directory.scan()).catch((error: unknown) => this.#failed(error));
     // The last run may have been killed just after a revocation.
     if (this.#parts.hasRevocationBeyond(new Clock())) this.#revocations.noticed(performance.now(), true);
     this.#tickIn(0);
@@ -135,16 +135,16 @@ export class Schedule implements BackupsOperator {
 
   async #takeLast(source: BackupSource, signal: AbortSignal): Promise<void> {
     const { config, logger } = this.#parts;
-    await this.shelf.scan();
-    if (bytesOf(this.shelf.chains.at(-1) ?? []) <= LAST_VERIFY_BYTES_MAX) await this.shelf.verifyNewest(signal);
+    await this.directory.scan();
+    if (bytesOf(this.directory.chains.at(-1) ?? []) <= LAST_VERIFY_BYTES_MAX) await this.directory.verifyNewest(signal);
     signal.throwIfAborted();
-    const chain = this.shelf.chains.at(-1) ?? [];
+    const chain = this.directory.chains.at(-1) ?? [];
     const last = chain.at(-1);
     if (last !== undefined && (await hasStateOf(source({ signal }), await headerIn(last.path)))) return;
     // An incremental backup is quicker, so a complete chain is continued too.
     const { backup } = await this.#write(source, chain.length < EXTRA_FACTOR * chainFilesMaxOf(config), signal);
     logger.info({ file: backup.file, bytes: backup.bytes }, 'took a backup before stopping');
-    await this.shelf.prune();
+    await this.directory.prune();
   }
 
   #tickIn(delayMs: number): void {
@@ -177,7 +177,7 @@ export class Schedule implements BackupsOperator {
   }
 
   async #isRevocationDue(monoMs: number): Promise<boolean> {
-    const last = this.shelf.chains.at(-1)?.at(-1);
+    const last = this.directory.chains.at(-1)?.at(-1);
     if (last === undefined || !this.#revocations.takeDue(monoMs)) return false;
     const known = last.backup.id === this.#taken?.id ? this.#taken : await headerIn(last.path).catch(() => undefined);
     if (known !== undefined && !this.#parts.hasRevocationBeyond(known.clock)) return false;
@@ -208,7 +208,7 @@ export class Schedule implements BackupsOperator {
 
   /** Negative if the backup is from an earlier run, and the wall clock was set back. */
   #ageMs(): number | null {
-    const last = this.shelf.chains.at(-1)?.at(-1)?.backup;
+    const last = this.directory.chains.at(-1)?.at(-1)?.backup;
     if (last === undefined) return null;
     const byWall = Date.now() - last.createdMs;
     return last.id === this.#taken?.id ? Math.max(byWall, performance.now() - this.#taken.monoMs) : byWall;
@@ -216,7 +216,7 @@ export class Schedule implements BackupsOperator {
 
   status(): BackupsStatus {
     const { everyMs } = this.#parts.config;
-    const files = this.shelf.chains.flat();
+    const files = this.directory.chains.flat();
     const [measuredMs, upMs] = [this.#ageMs(), performance.now() - this.#startMs];
     const ageMs = measuredMs === null ? null : Math.round(measuredMs < 0 ? upMs : measuredMs);
     return {
@@ -239,8 +239,8 @@ export class Schedule implements BackupsOperator {
 
   list(): Promise<KeptBackup[]> {
     return this.inTurn(async () => {
-      await this.shelf.scan().catch((error: unknown) => Promise.reject(this.#failed(error)));
-      return this.shelf.chains.flat().map(({ backup }) => backup);
+      await this.directory.scan().catch((error: unknown) => Promise.reject(this.#failed(error)));
+      return this.directory.chains.flat().map(({ backup }) => backup);
     });
   }
 
@@ -254,16 +254,16 @@ export class Schedule implements BackupsOperator {
     hasRoom: (chain: Chain) => boolean,
     options?: TakeBackupOptions,
   ): Promise<KeptBackup> {
-    const { shelf } = this;
+    const { directory } = this;
     try {
       await this.#parts.tidy();
       if (options?.acceptDisk === true) await this.#disk.accept();
-      await shelf.scan();
-      await shelf.verifyNewest(signal);
+      await directory.scan();
+      await directory.verifyNewest(signal);
       const monoMs = performance.now();
-      const { backup, path } = await this.#write(this.#parts.backup, hasRoom(shelf.chains.at(-1) ?? []), signal);
+      const { backup, path } = await this.#write(this.#parts.backup, hasRoom(directory.chains.at(-1) ?? []), signal);
       this.#taken = { id: backup.id, monoMs, clock: (await headerIn(path)).clock };
-      await shelf.prune();
+      await directory.prune();
       this.#failedMs = undefined;
       this.#parts.logger.debug({ file: backup.file, bytes: backup.bytes }, 'took a backup');
       return backup;
@@ -272,17 +272,17 @@ export class Schedule implements BackupsOperator {
     }
   }
 
-  async #write(backup: BackupSource, mayContinue: boolean, signal: AbortSignal): Promise<Shelved> {
-    const last = this.shelf.chains.at(-1)?.at(-1);
+  async #write(backup: BackupSource, mayContinue: boolean, signal: AbortSignal): Promise<StoredBackup> {
+    const last = this.directory.chains.at(-1)?.at(-1);
     if (last !== undefined && mayContinue) {
       try {
-        return await this.shelf.add(backup({ since: encodeSince(await headerIn(last.path)), signal }), signal);
+        return await this.directory.add(backup({ since: encodeSince(await headerIn(last.path)), signal }), signal);
       } catch (error) {
         // The store was rolled back or repaired since.
         if (!hasCode(error, ['BackupAhead'])) throw error;
       }
     }
-    return this.shelf.add(backup({ signal }), signal);
+    return this.directory.add(backup({ signal }), signal);
   }
 
   #errorOf(cause: unknown): HearsayError {

@@ -44,7 +44,7 @@ import {
   recordsOf,
   wasDeleted,
 } from './missing.ts';
-import type { Shelf } from './shelf.ts';
+import type { BackupDirectory } from './backup-directory.ts';
 
 /** A batch ends with the record that reaches one of these. A restored value takes two events. */
 const BATCH_RECORDS = 1_000;
@@ -78,17 +78,17 @@ const isMarked = (live: RecordReader, key: Path, { createdMs }: KeptBackup): boo
  * is missing, it takes the last backup with a stock that a row has lost, so that the plan lists that row.
  */
 export async function chooseBackup(
-  shelf: Shelf,
+  directory: BackupDirectory,
   target: FileTransfer,
   search: Search,
 ): Promise<Pick<Undeleted, 'backup' | 'earlier'>> {
   const note = registerValue(liveOf(target).entries(noteOf(search.start)), Date.now()) as Note | undefined;
-  const unfinished = shelf.chains.flat().find(({ backup }) => note?.isDone === false && backup.id === note.id);
+  const unfinished = directory.chains.flat().find(({ backup }) => note?.isDone === false && backup.id === note.id);
   const afterMs = note !== undefined && note.createdMs <= Date.now() ? note.createdMs : -Infinity;
   let chosen: KeptBackup | null = null;
   let withStock: KeptBackup | null = null;
   const earlier: Undeleted['earlier'][number][] = [];
-  for await (const deletes of deletesIn(shelf, search)) {
+  for await (const deletes of deletesIn(directory, search)) {
     for (const { backup, untilMs, lost, lostStocks } of deletes) {
       if (chosen === null && withStock === null && untilMs > afterMs)
         withStock = (await countMissing(target, { backup, lost: lostStocks }, false)) > 0 ? backup : null;

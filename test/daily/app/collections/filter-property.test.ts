@@ -12,7 +12,7 @@ import {
   set,
   startsWith,
 } from '../../../../src/app/collections/index.ts';
-import { IndexKeeper } from '../../../../src/app/collections/indexes/keeper.ts';
+import { IndexManager } from '../../../../src/app/collections/indexes/index-manager.ts';
 import { keyOfQuery } from '../../../../src/app/collections/queries/query-key.ts';
 import { runs } from '../../../support/effort.ts';
 import { indexed, indexKeysOf } from '../../../support/indexes.ts';
@@ -132,7 +132,7 @@ function compareBy(orderBy: Sorts, a: Row, b: Row): number {
 }
 
 test('filters, pages, counts and sums equal a plain evaluation over arrays', { timeout: 600_000 }, async () => {
-  const discard = vi.spyOn(IndexKeeper.prototype, 'discard');
+  const discard = vi.spyOn(IndexManager.prototype, 'discard');
   await fc.assert(
     fc.asyncProperty(story, async ({ indexes, rows, queries, steps }) => {
       const definition = () => defineCollection('rows', fields, { indexes: indexes as never });

@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { expect, test, vi } from 'vitest';
 import { z } from 'zod';
 import { collection, counter, defineCollection, field } from '../../../../src/app/collections/index.ts';
-import { IndexKeeper } from '../../../../src/app/collections/indexes/keeper.ts';
+import { IndexManager } from '../../../../src/app/collections/indexes/index-manager.ts';
 import { PartReader, kindOf, partOf } from '../../../../src/app/collections/indexes/keys.ts';
 import { compareRaw, orderOfValues } from '../../../../src/app/collections/queries/sorting.ts';
 import type { Store, Value } from '../../../../src/index.ts';
@@ -157,7 +157,7 @@ const story = fc.array(sorts, { minLength: 1, maxLength: 2 }).chain((indexes) =>
 
 test('an indexed query, its pages and its count equal those of a plain scan', { timeout: 600_000 }, async () => {
   vi.spyOn(console, 'warn').mockImplementation(() => {});
-  const discard = vi.spyOn(IndexKeeper.prototype, 'discard');
+  const discard = vi.spyOn(IndexManager.prototype, 'discard');
   await fc.assert(
     fc.asyncProperty(story, async ({ indexes, isOrdered, rows, queries, steps }) => {
       const fast = defineCollection('rows', fields, { isOrdered, indexes });

@@ -16,7 +16,7 @@ import {
   ref,
   unique,
 } from '../../../../src/app/collections/index.ts';
-import { IndexKeeper } from '../../../../src/app/collections/indexes/keeper.ts';
+import { IndexManager } from '../../../../src/app/collections/indexes/index-manager.ts';
 import type { Live } from '../../../../src/app/live/index.ts';
 import type { Store } from '../../../../src/index.ts';
 import { runs } from '../../../support/effort.ts';
@@ -265,7 +265,7 @@ function valuesOf(store: Store, { projects, tasks, comments }: ReturnType<typeof
 }
 
 test('relations, searches and unique fields equal a plain evaluation over arrays', { timeout: 600_000 }, async () => {
-  const discard = vi.spyOn(IndexKeeper.prototype, 'discard');
+  const discard = vi.spyOn(IndexManager.prototype, 'discard');
   await fc.assert(
     fc.asyncProperty(story, async ({ hasIndexes, rows, steps }) => {
       const kept = define(hasIndexes);

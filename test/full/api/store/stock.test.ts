@@ -112,10 +112,10 @@ test('a take that waits ends with its signal, its timeout and its store', async 
   expect(await Promise.all(takes)).toEqual(['aborted', 'ShareUnreachable', 'StorageClosed']);
 });
 
-test('a fetch without needs leaves the keeper idle, even if its caller never ends it', async () => {
+test('a fetch without needs leaves the manager idle, even if its caller never ends it', async () => {
   const stocks = stocksOf(await stockedMember());
   await stocks.fetch('closed tab', [], { sinceMs: Date.now(), isReserving: false });
-  expect(stocks.keeper.wants.isIdle).toBe(true);
+  expect(stocks.manager.wants.isIdle).toBe(true);
 });
 
 test('a rule sees one write for a take, refuses it with its order, and is not asked about shares', async () => {

@@ -3,7 +3,7 @@ import 'fake-indexeddb/auto';
 import { afterEach, expect, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import { collection, defineCollection } from '../../../../src/app/collections/index.ts';
-import { IndexKeeper } from '../../../../src/app/collections/indexes/keeper.ts';
+import { IndexManager } from '../../../../src/app/collections/indexes/index-manager.ts';
 import { open as openTab } from '../../../../src/browser/open.ts';
 import type { Store } from '../../../../src/index.ts';
 import { indexed, indexKeysOf, observedOf, reading } from '../../../support/indexes.ts';
@@ -31,7 +31,7 @@ test('a follower ranks deferred rows and its own writes, and indexes them when i
   const notesIn = (tab: Store) => collection(tab, defineCollection('notes', { text: '' }, { search: ['text'] }));
   const find = () => reading(follower, notesIn(follower).query({ search: 'only24', isRanked: true }).ids.get);
   const words = Array.from({ length: 1_000 }, (_, n) => `w${n}`).join(' ');
-  const steps = vi.spyOn(IndexKeeper.prototype, 'stepWords').mockReturnValue(false);
+  const steps = vi.spyOn(IndexManager.prototype, 'stepWords').mockReturnValue(false);
   const { insert } = notesIn(leader);
   await indexed(leader);
   await leader.batch(() => Array.from({ length: 25 }, (_, n) => insert({ id: `r${n}`, text: `only${n} ${words}` })));

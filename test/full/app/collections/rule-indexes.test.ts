@@ -18,7 +18,7 @@ import {
   set,
   startsWith,
 } from '../../../../src/app/collections/index.ts';
-import { IndexKeeper } from '../../../../src/app/collections/indexes/keeper.ts';
+import { IndexManager } from '../../../../src/app/collections/indexes/index-manager.ts';
 import { Layout } from '../../../../src/app/collections/indexes/layout.ts';
 import { hostOf } from '../../../../crdts/handles/host-owner.ts';
 import {
@@ -183,7 +183,7 @@ test('a write waits while the index of a large collection is built', async () =>
   const first = await openMember({ dir });
   await fill(first, 1_500);
   await first.close();
-  const step = vi.spyOn(IndexKeeper.prototype, 'step').mockReturnValue(false);
+  const step = vi.spyOn(IndexManager.prototype, 'step').mockReturnValue(false);
   const reads: number[] = [];
   const member = await openMember({ dir, validate: uniqueSlugs(reads) });
   const remote = collection(clientOf(member), plain);
@@ -215,7 +215,7 @@ test('a named space gets its indexes with its first row, keeps them when it is u
   await remote.insert({ slug: 'x' });
   await team.close();
   await until(() => member.spaces.placement().local.loaded === 0);
-  const step = vi.spyOn(IndexKeeper.prototype, 'step');
+  const step = vi.spyOn(IndexManager.prototype, 'step');
   await expect(remote.insert({ slug: 's7' })).rejects.toMatchObject({ code: 'WriteRefused' });
   expect(step.mock.results.filter(({ value }) => value)).toEqual([]);
   step.mockRestore();

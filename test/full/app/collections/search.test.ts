@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { Client } from '../../../../src/api/client/index.ts';
 import * as collections from '../../../../src/app/collections/index.ts';
-import { IndexKeeper } from '../../../../src/app/collections/indexes/keeper.ts';
+import { IndexManager } from '../../../../src/app/collections/indexes/index-manager.ts';
 import { MemberIndexes } from '../../../../src/app/collections/indexes/member-indexes.ts';
 import { keysIn, wordsOf } from '../../../../src/app/collections/search/words.ts';
 import { IndexSets } from '../../../../src/core/replica/data/index-sets.ts';
@@ -79,7 +79,7 @@ describe('a batch with 50,000 words', () => {
 
   test('is found before its words are indexed, and the next run indexes them', async () => {
     const dir = temporaryDir();
-    const steps = vi.spyOn(IndexKeeper.prototype, 'stepWords').mockReturnValue(false);
+    const steps = vi.spyOn(IndexManager.prototype, 'stepWords').mockReturnValue(false);
     let store = await openStore({ dir, ...SERVING });
     await fill(store);
     await indexed(store);

@@ -1,4 +1,4 @@
-/** The keeper of stocks on real replicas with a manual clock: single situations, and a seeded simulation. */
+/** The manager of stocks on real replicas with a manual clock: single situations, and a seeded simulation. */
 import { describe, expect, test } from 'vitest';
 import { Clock } from '../../../../crdts/causality/clock.ts';
 import { MemoryStore } from '../../../../crdts/ordered/memory.ts';

@@ -1,5 +1,5 @@
 /**
- * The keeper of a replica's shares of stocks (crdts/stocks/stock-ledger.ts). It passes the replica's events on:
+ * The manager of a replica's shares of stocks (crdts/stocks/stock-ledger.ts). It passes the replica's events on:
  *
  *     wants.ts      fetches shares for takes, and gives them to peers that ask
  *     refills.ts    fetches shares for the standing reserves of a leaf
@@ -10,11 +10,11 @@
  * A stock is identified by `map`, the path of the map that stores it. A *line* is one counter of its ledger, such as
  * "what A has given to B" (crdts/stocks/stock-path.ts). There, A is the line's `writer`, and B is its `other`.
  *
- * The keeper itself decides when all stocks must be reviewed, and when a stock is *fenced*.
+ * The manager itself decides when all stocks must be reviewed, and when a stock is *fenced*.
  *
  * ⚑ stock-fence: a replica spends nothing while it may lack lines that it has written itself. Suppose that a leaf is
  * given one item, sells it, and evicts the stock. Later it fetches the stock again. If the gift arrives before the leaf's
- * own take, the leaf seems to have the item still. So the keeper fences:
+ * own take, the leaf seems to have the item still. So the manager fences:
  *
  * - every stock, when the replica has lost events, as after a repair or a rollback. A restore stores that fence too.
  * - one stock, when a leaf or a copy of a space sees it for the first time before it has caught up. The replica may have
@@ -45,7 +45,7 @@ import { EVERY_STOCK } from './stock-index.ts';
 import type { Stopping } from './stopping.ts';
 import { Wants } from './wants.ts';
 
-/** The parts of the keeper that only a member has. */
+/** The parts of the manager that only a member has. */
 export interface MemberStocks extends MemberReviews {
   /** Asks holders directly for the share that a want lacks. */
   readonly holderAsks: HolderAsks;
@@ -55,20 +55,20 @@ export interface MemberStocks extends MemberReviews {
   readonly stopping: Stopping;
 }
 
-export interface KeeperParts {
+export interface ShareManagerParts {
   readonly shares: Shares;
-  /** Returns undefined on a leaf. The role is created after the keeper, so the constructor must not call this. */
+  /** Returns undefined on a leaf. The role is created after the manager, so the constructor must not call this. */
   readonly ofMember: () => MemberStocks | undefined;
   readonly now: () => Now;
   /** Gives the replica the actor under which it writes, if it has none yet. */
   readonly ensureActor: () => void;
 }
 
-export class ShareKeeper {
+export class ShareManager {
   readonly asks: Asks;
   readonly wants: Wants;
   readonly reviews: Reviews;
-  readonly #parts: KeeperParts;
+  readonly #parts: ShareManagerParts;
   readonly #core: Core;
   readonly #shares: Shares;
   readonly #pursuit: Pursuit;
@@ -88,7 +88,7 @@ export class ShareKeeper {
   /** Whether the membership table may have changed since `#reviewedMembers` was computed. */
   #isTableChanged = true;
 
-  constructor(parts: KeeperParts) {
+  constructor(parts: ShareManagerParts) {
     this.#parts = parts;
     this.#core = parts.shares.core;
     this.#shares = parts.shares;

@@ -25,7 +25,7 @@ const WORDS_MAX = 4_096;
 /** Splitting this much text takes about as long as writing one entry. */
 const CHARACTERS_PER_ENTRY = 64;
 
-export class WordKeeper {
+export class WordIndexManager {
   readonly #stored: StoredSet;
   readonly #index: number;
   readonly #onDeferred: () => void;

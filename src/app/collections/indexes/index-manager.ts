@@ -4,8 +4,8 @@
  *     no set ──▶ building ──▶ ready ──corrupt, or dropped by the replica──▶ no set
  *
  * When a batch closes, the replica passes the rows that it has changed (src/core/replica/data/index-sets.ts). Everything else
- * happens in bounded steps, one per commit (upkeep.ts): building, indexing rows that were marked while no keeper ran,
- * and indexing the words that a large batch has deferred (word-keeper.ts).
+ * happens in bounded steps, one per commit (upkeep.ts): building, indexing rows that were marked while no manager ran,
+ * and indexing the words that a large batch has deferred (word-index-manager.ts).
  * A step stores its progress with its entries, so a build continues after a crash.
  */
 import type { Engine } from '../../../../crdts/engine/engine.ts';
@@ -16,7 +16,7 @@ import { newHeadKey, today } from './catalog.ts';
 import { type AcceptDefault, type Layout, NO_CONTENTS } from './layout.ts';
 import { withEarlierWords } from './signature.ts';
 import { CorruptIndex, StoredSet } from './stored-set.ts';
-import { WordKeeper } from './word-keeper.ts';
+import { WordIndexManager } from './word-index-manager.ts';
 
 /** The work of one step, which takes about 10 ms. */
 const STEP_ROWS = 500;
@@ -26,29 +26,29 @@ const stepBudget = (): WordBudget => ({ entriesLeft: 6_000 });
 /** A set that goes bad more often in one run is given up. Its validators vary, or too many rows are irregular. */
 const REBUILDS_MAX = 2;
 
-export interface KeeperHost {
+export interface IndexManagerHost {
   /** Runs the app's validators, which must not write. */
   readonly withoutWrites: (run: () => void) => void;
   /** Asks for background steps. */
   readonly wake: () => void;
 }
 
-export class IndexKeeper {
+export class IndexManager {
   readonly #layout: Layout;
   readonly #engine: Engine;
   readonly #sets: IndexSets;
-  readonly #host: KeeperHost;
+  readonly #host: IndexManagerHost;
   #stored: StoredSet | undefined;
   /** Undefined without `search`. */
-  #words: WordKeeper | undefined;
+  #words: WordIndexManager | undefined;
   /** The names of all marked rows. */
   #marked = new Set<string>();
-  /** The rows that were marked before this keeper had the set. */
+  /** The rows that were marked before this manager had the set. */
   #stale: string[] = [];
   #rebuildCount = 0;
 
   /** Takes over the stored set, if there is one. Writes nothing. */
-  constructor(layout: Layout, { engine, indexSets: sets }: Observed, host: KeeperHost) {
+  constructor(layout: Layout, { engine, indexSets: sets }: Observed, host: IndexManagerHost) {
     this.#host = host;
     this.#layout = layout;
     this.#engine = engine;
@@ -64,7 +64,7 @@ export class IndexKeeper {
 
   #adopt(stored: StoredSet): void {
     this.#stored = stored;
-    if (this.#layout.hasWords) this.#words = new WordKeeper(stored, this.#layout.indexes.length, this.#host.wake);
+    if (this.#layout.hasWords) this.#words = new WordIndexManager(stored, this.#layout.indexes.length, this.#host.wake);
     this.#stale = stored.marks();
     this.#marked = new Set(this.#stale);
     this.#sets.sets.get(stored.key)!.keeper = (names) =>

@@ -48,7 +48,7 @@ export interface Loaded {
 }
 
 /** Calls for one name never overlap. */
-export interface Shelf<Space extends Loaded> {
+export interface SpaceStorage<Space extends Loaded> {
   /** Creates the space if needed. `changed` is to be called whenever a property of `Loaded` may have changed. */
   load(name: string, changed: () => void): Promise<Space>;
   /** The space is not loaded, and may not exist. */

@@ -25,7 +25,7 @@ import type { KeptBackup } from './contract.ts';
 import type { BackupDisk } from './disk.ts';
 import { retained } from './retention.ts';
 
-export interface Shelved {
+export interface StoredBackup {
   readonly backup: KeptBackup;
   readonly path: string;
   readonly number: number;
@@ -36,7 +36,7 @@ export interface Shelved {
   state: 'unread' | 'good' | 'broken';
 }
 
-export type Chain = readonly Shelved[];
+export type Chain = readonly StoredBackup[];
 
 const SCRATCH = /^\.?hearsay-([0-9a-f]{8})-[0-9a-f]{16}\.(?:part|reading(?:\.restoring-[0-9a-f]{8})?)$/;
 
@@ -53,7 +53,7 @@ export const piecesIn = (path: string): AsyncGenerator<BackupPiece> =>
   readBackup(createReadStream(path, { highWaterMark: 64 * 1024 }), path);
 
 /** Its methods must not run concurrently. */
-export class Shelf {
+export class BackupDirectory {
   /** What can be restored, oldest first, as of the last `scan` that could read the directory. */
   chains: readonly Chain[] = [];
   readonly #config: BackupsConfig;
@@ -61,7 +61,7 @@ export class Shelf {
   readonly #node: () => string;
   readonly #logger: Logger;
   /** All own files in order, also those that are corrupt or lack their predecessor. */
-  #files: Shelved[] = [];
+  #files: StoredBackup[] = [];
   #lastNumber = 0;
   #isSwept = false;
 
@@ -98,7 +98,7 @@ export class Shelf {
   async scan(): Promise<void> {
     if (!this.#isSwept) await this.#sweep();
     const known = new Map(this.#files.map((file) => [file.path, file]));
-    const files: Shelved[] = [];
+    const files: StoredBackup[] = [];
     for (const name of await this.#names()) {
       const [, node, number, id = ''] = SCHEDULED_NAME.exec(name) ?? [];
       if (node !== this.#node().slice(0, 8)) continue;
@@ -109,7 +109,12 @@ export class Shelf {
     this.#keep(files.sort((a, b) => a.number - b.number));
   }
 
-  async #describe(file: string, number: number, id: string, known: Map<string, Shelved>): Promise<Shelved | undefined> {
+  async #describe(
+    file: string,
+    number: number,
+    id: string,
+    known: Map<string, StoredBackup>,
+  ): Promise<StoredBackup | undefined> {
     const path = join(this.#config.dir, file);
     const { size: bytes, mtimeMs } = await stat(path);
     const stamp = `${bytes} ${mtimeMs}`;
@@ -129,8 +134,8 @@ export class Shelf {
     return { backup, path, number, since, stamp, state: 'unread' };
   }
 
-  #keep(files: Shelved[]): void {
-    const chains: Shelved[][] = [];
+  #keep(files: StoredBackup[]): void {
+    const chains: StoredBackup[][] = [];
     for (const file of files.filter(({ state }) => state !== 'broken')) {
       if (file.since === null) chains.push([file]);
       else if (chains.at(-1)?.at(-1)?.backup.id === file.since) chains.at(-1)?.push(file);
@@ -140,7 +145,7 @@ export class Shelf {
   }
 
   /** Takes a corrupt file, and the backups that need it, out of the chains. */
-  markBroken(file: Shelved): void {
+  markBroken(file: StoredBackup): void {
     this.#logger.warn({ file: file.path }, 'a backup is corrupt');
     file.state = 'broken';
     this.#keep(this.#files);
@@ -162,7 +167,7 @@ export class Shelf {
   }
 
   /** Stores a backup. Throws `StorageFull`, and the errors of the source and the file system. No file is left then. */
-  async add(chunks: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<Shelved> {
+  async add(chunks: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<StoredBackup> {
     const { dir } = this.#config;
     await this.#disk.check();
     await mkdir(dir, { recursive: true, mode: 0o700 });
@@ -232,7 +237,7 @@ export class Shelf {
     await this.#delete(this.#before(kept));
   }
 
-  #before(chain: Chain | undefined): Shelved[] {
+  #before(chain: Chain | undefined): StoredBackup[] {
     return this.#files.filter(({ number }) => number < (chain?.[0]?.number ?? 0));
   }
 
