@@ -52,7 +52,7 @@ export class LostEdits {
   #mayHaveKeys: boolean;
   readonly #metLinks = new WeakSet<Link>();
   /** During such a download: the own events that set `~edited`. */
-  #early: { readonly dots: Clock; readonly isDelivered: () => boolean } | null = null;
+  #download: { readonly dots: Clock; readonly isDelivered: () => boolean } | null = null;
 
   constructor(parts: RoleParts, refusals: RefusalInbox, outcomes: Outcomes) {
     this.#parts = parts;
@@ -89,12 +89,13 @@ export class LostEdits {
     for (const link of this.#core.memberLinks) {
       if (!link.isReady || this.#metLinks.has(link)) continue;
       this.#metLinks.add(link);
-      if (!link.toCome.isEmpty) unlessCorrupt(() => this.#holdEarly(link.peer.behind));
+      if (!link.toCome.isEmpty) unlessCorrupt(() => this.#keepUnsaved(link.peer.behind));
     }
     for (const map of this.#touched) {
       this.#touched.delete(map);
-      const flag = this.#early && clockOf(this.#core.engine.storedRecord(map + EDITED_SUFFIX)?.entries ?? []);
-      if (flag?.isEmpty === false && this.#outcomes.of(flag) === 'pending') unlessCorrupt(() => this.#holdEarly(flag));
+      const flag = this.#download && clockOf(this.#core.engine.storedRecord(map + EDITED_SUFFIX)?.entries ?? []);
+      if (flag?.isEmpty === false && this.#outcomes.of(flag) === 'pending')
+        unlessCorrupt(() => this.#keepUnsaved(flag));
       if (!this.#mayHaveKeys || store.get(LOST_ROWS + map) === undefined) {
         if (unlessCorrupt(() => this.#ownEditsAt(map).length === 0)) continue;
         this.#store(map, []);
@@ -114,19 +115,20 @@ export class LostEdits {
       this.#copied.set(map, wait);
       break;
     }
-    if (this.#early?.isDelivered()) {
+    if (this.#download?.isDelivered()) {
       for (const map of this.#suspected) if (unlessCorrupt(() => this.#examine(map))) this.#suspected.delete(map);
-      this.#outcomes.unlisted.removeAll(this.#early.dots);
-      this.#early = null;
+      this.#outcomes.unlisted.removeAll(this.#download.dots);
+      this.#download = null;
     }
   }
 
-  #holdEarly(dots: Clock): true {
+  #keepUnsaved(dots: Clock): true {
     const own = new Clock();
     dots.forEach((actor, from, to) => this.#parts.history?.runs.has(actor) && own.add(actor, from, to));
-    const early = (this.#early ??= { dots: new Clock(), isDelivered: this.#watchDelivery() });
+    const download = (this.#download ??= { dots: new Clock(), isDelivered: this.#watchDelivery() });
     for (const { actor, n, path } of this.#core.engine.walk(own, Infinity))
-      if (path.endsWith(EDITED_SUFFIX)) for (const clock of [early.dots, this.#outcomes.unlisted]) clock.add(actor, n);
+      if (path.endsWith(EDITED_SUFFIX))
+        for (const clock of [download.dots, this.#outcomes.unlisted]) clock.add(actor, n);
     return true;
   }
 
@@ -176,27 +178,28 @@ export class LostEdits {
   /** Brings the row's key up to date. Returns false while a part of its delete or insert may be missing. */
   #examine(map: Path): boolean {
     const { engine } = this.#core;
-    const lacksCause = (path: Path): boolean => engine.causalContextOf(engine.read(path), path)?.isEmpty === false;
-    if (lacksCause(map + ID_SUFFIX) || lacksCause(map + EDITED_SUFFIX) || this.#parts.contents.isDoubtful) return false;
+    const awaitsEvents = (path: Path): boolean => engine.causalContextOf(engine.read(path), path)?.isEmpty === false;
+    if (awaitsEvents(map + ID_SUFFIX) || awaitsEvents(map + EDITED_SUFFIX) || this.#parts.contents.isDoubtful)
+      return false;
     const edits = new Map(this.#ownEditsAt(map).map((edit) => [edit.id, edit]));
     const paths = new Set(Array.from(edits.values(), ({ path }) => path));
-    const standing: string[] = [];
+    const returned: string[] = [];
     const exists = this.#has(map + ID_SUFFIX);
     for (const edit of lostEditsAt(engine.store, map) ?? []) {
       // A follower tab may have added to the stock since the copy. The current sum includes the copied one.
       if (!edit.isListed && paths.has(edit.path) && stockRecordAt(edit.path) !== null) continue;
       const isDismissed = edit.isListed && engine.store.get(REFUSED + edit.id) === undefined;
-      if (!(exists && this.#isHeld(edit))) {
+      if (!(exists && this.#isBackInRow(edit))) {
         if (!isDismissed || edits.has(edit.id)) edits.set(edit.id, edit);
-      } else if (edit.isListed) standing.push(edit.id);
+      } else if (edit.isListed) returned.push(edit.id);
     }
-    if (standing.length > 0) this.#refusals.change(standing, []);
+    if (returned.length > 0) this.#refusals.change(returned, []);
     this.#update(map, [...edits.values()]);
     return true;
   }
 
   /** The undo of a delete writes the values that it finds again, so they have new dots. */
-  #isHeld(edit: LostEdit): boolean {
+  #isBackInRow(edit: LostEdit): boolean {
     const { engine } = this.#core;
     const { id, path, type } = edit;
     // A ledger outlives the row. Its lines count while their generation is open.

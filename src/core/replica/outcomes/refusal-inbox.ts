@@ -59,7 +59,7 @@ export class RefusalInbox {
   readonly #unsettled = new WeakMap<PeerClock, Clock>();
   readonly #causes: { readonly dots: Clock; readonly cause: Cause }[] = [];
   /** The batch that stores the latest refusal. */
-  #storedBatch = 0;
+  #storedCommit = 0;
 
   constructor(core: Pick<Core, 'batch' | 'engine'>, bytesMax = BYTES_MAX) {
     this.#core = core;
@@ -101,12 +101,12 @@ export class RefusalInbox {
     this.#update((state) => {
       for (const { batch, isWhole } of added) {
         this.#put(state, isWhole ? this.#folded(state, batch) : batch);
-        noteRefused(state, batch);
+        addRefusedDots(state, batch);
         this.#causes.push({ dots: batch.dots, cause: { key: batch.records[0]?.key ?? '', reason: batch.reason } });
       }
     });
     this.#causes.splice(0, this.#causes.length - CAUSES_MAX);
-    this.#storedBatch = this.#core.batch();
+    this.#storedCommit = this.#core.batch();
   }
 
   /** Returns why one of these events was refused, if that was recently and in this run. */
@@ -208,7 +208,7 @@ export class RefusalInbox {
     const isHere = (each: Clock | undefined): boolean => each === undefined || this.#engine.clock.contains(each);
     return (durable) =>
       dots === undefined ||
-      ((isHere(dots) || isHere(this.#announced.get(member))) && durable >= (batch ??= this.#storedBatch));
+      ((isHere(dots) || isHere(this.#announced.get(member))) && durable >= (batch ??= this.#storedCommit));
   }
 
   /** Handles the message `unsettled` (rules/notifying/unsettled.ts). */
@@ -226,7 +226,7 @@ export class RefusalInbox {
 const placeOf = ({ key, fields, type, element, value }: RefusedRecord): string =>
   JSON.stringify([key, fields, type, toByteString(element), value.length > 0]);
 
-function noteRefused(state: RefusalState, { dots, records }: RefusedBatch): void {
+function addRefusedDots(state: RefusalState, { dots, records }: RefusedBatch): void {
   state.time = Math.max(state.time, timeOf((records[0] as RefusedRecord).id));
   dots.forEach((actor, from, to) => {
     const last = state.runs.at(-1);

@@ -32,7 +32,7 @@ const EVENTS_MAX = 4_096;
 /** No batch has more events in a row, so one ends after this many dropped ones. */
 const DROPPED_MAX = 20_000;
 /** Dots read from the index at a time. */
-const PAGE_DOTS = 128;
+const READ_AHEAD_DOTS = 128;
 /** Added to the path and payload of an event, as in `sizeOf`. */
 const EVENT_BYTES = 32;
 
@@ -67,7 +67,7 @@ export class BatchReader {
   /** The dots that were looked up in the dot index, and the paths of those that are held. */
   readonly #indexed = new Clock();
   readonly #paths = new Map<string, Path>();
-  readonly #rows = new Map<Path, StoredRecord>();
+  readonly #stored = new Map<Path, StoredRecord>();
   readonly #payloads = new Map<string, Uint8Array>();
   /** The answers of `#isOvertaken`. Null if the peer has none of the later events, as is usual. */
   readonly #overtaken: Map<string, boolean> | null;
@@ -219,27 +219,28 @@ export class BatchReader {
       const replaced = this.#history.replaced(dot);
       return replaced && { path: replaced.path, entry: replaced.entry, replaced };
     }
-    if (!this.#rows.has(path)) this.#rows.set(path, this.#core.engine.recordOf({ actor: dot.actor, n: dot.n, path }));
-    const entry = entryOf(this.#rowAt(path), dot);
+    if (!this.#stored.has(path))
+      this.#stored.set(path, this.#core.engine.recordOf({ actor: dot.actor, n: dot.n, path }));
+    const entry = entryOf(this.#storedAt(path), dot);
     return entry === undefined ? null : { path, entry, replaced: null };
   }
 
   /** Returns undefined if the dot is not held. Reads the dot index ahead, in the caller's direction. */
   #pathOf({ actor, n }: Dot): Path | undefined {
     if (!this.#indexed.has(actor, n)) {
-      const page = new Clock();
-      const from = this.#indexed.has(actor, n + 1) ? Math.max(1, n - PAGE_DOTS + 1) : n;
-      page.add(actor, from, from + PAGE_DOTS - 1);
-      this.#indexed.addAll(page);
-      for (const held of this.#core.engine.walk(page, PAGE_DOTS)) this.#paths.set(actor + held.n, held.path);
+      const range = new Clock();
+      const from = this.#indexed.has(actor, n + 1) ? Math.max(1, n - READ_AHEAD_DOTS + 1) : n;
+      range.add(actor, from, from + READ_AHEAD_DOTS - 1);
+      this.#indexed.addAll(range);
+      for (const held of this.#core.engine.walk(range, READ_AHEAD_DOTS)) this.#paths.set(actor + held.n, held.path);
     }
     return this.#paths.get(actor + n);
   }
 
-  #rowAt(path: Path): StoredRecord {
-    const row = this.#rows.get(path) ?? this.#core.engine.read(path);
-    this.#rows.set(path, row);
-    return row;
+  #storedAt(path: Path): StoredRecord {
+    const stored = this.#stored.get(path) ?? this.#core.engine.read(path);
+    this.#stored.set(path, stored);
+    return stored;
   }
 
   /** Appends the following batches to `events`, while the records that remain fit `bytesMax`. */
@@ -285,7 +286,7 @@ export class BatchReader {
     }
     const spared = this.#history.sparedAt(path, later);
     const isAddition = path.endsWith('\0c') && entries.every(({ kind }) => kind === 'live');
-    const row = isAddition && spared.isEmpty ? this.#outbox.needed(this.#rowAt(path)) : this.#rowAt(path);
+    const stored = isAddition && spared.isEmpty ? this.#outbox.needed(this.#storedAt(path)) : this.#storedAt(path);
     const isCurrent = survivors.every(({ replaced }) => replaced === null);
     // An addition to a counter has replaced only the earlier additions of its writer.
     const mayForward = ({ actor, kind }: Entry): boolean =>
@@ -294,13 +295,13 @@ export class BatchReader {
     const list = (entry: Entry): unknown =>
       !later.has(entry.actor, entry.n) && listed.add(entry.actor, entry.n) && entries.push(entry);
     for (const { actor, n } of entries) listed.add(actor, n);
-    for (const entry of row.entries) {
+    for (const entry of stored.entries) {
       if (!peer.has(entry.actor, entry.n)) list(mayForward(entry) ? entry : omitted(entry));
       else if (entry.kind === 'live') list(omitted(entry));
     }
     for (const dot of dotsOf(spared)) list(omitted({ ...dot, time: 0 }));
-    const causalContext = this.#core.engine.causalContextOf(row, path)?.minus(later).minus(listed) ?? null;
+    const causalContext = this.#core.engine.causalContextOf(stored, path)?.minus(later).minus(listed) ?? null;
     const record = { path, entries, causalContext: causalContext?.isEmpty === false ? causalContext : null };
-    return row.isPartial ? { ...record, isPartial: true } : record;
+    return stored.isPartial ? { ...record, isPartial: true } : record;
   }
 }

@@ -83,7 +83,7 @@ export class ConfirmedState {
     const kept = Array.from(store.range(KEPT, endOfKeys(KEPT)), ([, value]) => readKept(Uint8Array.from(value)));
     this.#isExact = (state.isExact && isCurrent && !kept.includes(null)) || !this.hasPending;
     const whole = this.#isExact && this.hasPending ? (kept as Kept[]) : [];
-    for (const each of whole.sort((a, b) => (runs.isBefore(a.by, b.by) ? -1 : 1))) this.#note(each);
+    for (const each of whole.sort((a, b) => (runs.isBefore(a.by, b.by) ? -1 : 1))) this.#addToIndex(each);
     if (whole.length < kept.length) this.#erase();
     this.#saved = this.#state;
   }
@@ -127,10 +127,10 @@ export class ConfirmedState {
     this.#dropped.delete(keyOf(entry));
     this.#store.put(keyOf(entry), value);
     // The entry's own payload may be a view of a buffer that is used again.
-    this.#note(readKept(value) as Kept);
+    this.#addToIndex(readKept(value) as Kept);
   }
 
-  #note(kept: Kept): void {
+  #addToIndex(kept: Kept): void {
     addToGroup(this.#byPath, kept.path, kept);
     this.#inOrder.add(kept);
     this.#bytes += kept.bytes;
@@ -232,7 +232,7 @@ export class ConfirmedState {
   /** Returns the record without the effect of the pending events. The result has no causal context. */
   recordAt(path: Path, { entries }: StoredRecord): StoredRecord {
     const held = entries.filter((entry) => !this.isPending(entry));
-    const kept = this.#byPath.get(path)?.filter((each) => this.#counts(each));
+    const kept = this.#byPath.get(path)?.filter((each) => this.#belongsToState(each));
     if (kept === undefined) return { entries: held, causalContext: null };
     const names = namesOf(held);
     const replaced = kept.map(({ entry }) => entry).filter(({ actor, n }) => !names.has(actor + n));
@@ -241,14 +241,14 @@ export class ConfirmedState {
 
   /** The confirmed entries that the records lack, because pending events have replaced them. */
   get replaced(): { readonly path: Path; readonly entry: Entry }[] {
-    return [...this.#inOrder].filter((kept) => this.#counts(kept));
+    return [...this.#inOrder].filter((kept) => this.#belongsToState(kept));
   }
 
   get replacedDots(): Clock {
     return clockOf(this.replaced.map(({ entry }) => entry));
   }
 
-  #counts({ entry, by }: Kept): boolean {
+  #belongsToState({ entry, by }: Kept): boolean {
     return this.isPending(by) && !this.isPending(entry);
   }
 }

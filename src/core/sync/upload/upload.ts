@@ -71,7 +71,7 @@ export class Upload {
   #isOff = false;
   #isRefused = false;
   /** Whether a batch was sent that the member refuses even without rules. */
-  #hasMarked = false;
+  #hasForcedRefusal = false;
   #retryMs = 0;
   #turn: Wait | null = null;
   #hasTurn = false;
@@ -206,10 +206,10 @@ export class Upload {
         typeof batch === 'object' &&
         (batch.records.length > 0 || (!batch.isSplit && reader.dropped.max(batch.actor) >= batch.from))
       ) {
-        const checked = this.#afterValidation(batch, writer);
+        const checked = this.#withDependencyOutcome(batch, writer);
         if (checked === null && writer.batches.length === 0) return false;
         if (checked === null || !this.#mayFollow(writer.batches.at(-1), batch) || !writer.add(checked)) break;
-        this.#hasMarked ||= checked.isSplit || checked.dependsOnRefused === true;
+        this.#hasForcedRefusal ||= checked.isSplit || checked.dependsOnRefused === true;
       }
       position = reader.position;
       if (typeof batch === 'string') break;
@@ -226,7 +226,7 @@ export class Upload {
   }
 
   /** A dependent batch waits for the earlier outcomes, and is marked if it must be refused. Returns null while it waits. */
-  #afterValidation(batch: Batch, writer: BatchWriter): Batch | null {
+  #withDependencyOutcome(batch: Batch, writer: BatchWriter): Batch | null {
     const { history, outcomes } = this.#uploads;
     const { info, peer } = this.#link;
     const first = { actor: batch.actor, n: batch.from };
@@ -234,7 +234,7 @@ export class Upload {
     if (earlier === undefined) return batch;
     if (outcomes.isHandedBack(earlier)) return { ...batch, dependsOnRefused: true };
     const isLacking = !peer.contains(earlier);
-    const mayRefuse = info?.appliesRules === true || this.#hasMarked;
+    const mayRefuse = info?.appliesRules === true || this.#hasForcedRefusal;
     if (mayRefuse && isLacking && (writer.batches.length > 0 || !this.#outbox.isEmpty)) return null;
     if (outcomes.awaitsRefusal(info?.node ?? '')) return null;
     // A write-off needs the later batches to arrive, so this one cannot wait for that outcome.
@@ -302,11 +302,11 @@ export class Upload {
     } as const;
     this.#burstCount = (this.#outbox.isEmpty ? 0 : this.#burstCount) + writer.batches.length;
     // A member judges all that has arrived before it serves anyone else, and a window holds thousands of keystrokes.
-    const isEnough = this.#link.info?.appliesRules === true && this.#burstCount >= BATCHES_MAX;
-    if (isEnough) this.#burstJudgedMs = nowMs + BURST_MS;
-    if (isLast || isEnough) this.#burstCount = 0;
+    const isBurstFull = this.#link.info?.appliesRules === true && this.#burstCount >= BATCHES_MAX;
+    if (isBurstFull) this.#burstJudgedMs = nowMs + BURST_MS;
+    if (isLast || isBurstFull) this.#burstCount = 0;
     const compressed = this.#mayCompress(writer.batches) ? compressUpload(packed.records) : undefined;
-    this.#outbox.sendDots({ ...head, ...packed, compressed }, dots, isLast || isEnough, nowMs);
+    this.#outbox.sendDots({ ...head, ...packed, compressed }, dots, isLast || isBurstFull, nowMs);
     return true;
   }
 
