@@ -1325,7 +1325,7 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'Miscounted',
     ruled: 'the members of a leaf take turns to refuse a reset, so nobody counts it twice',
     isUploading: true,
-    patches: [patch('src/core/sync/upload/upload.ts', 'if (link.info?.appliesRules !== true) return 0;', 'return 0;')],
+    patches: [patch('src/core/sync/upload/turn.ts', 'if (link.info?.appliesRules !== true) return 0;', 'return 0;')],
   },
   {
     rule: 'upload-spared',

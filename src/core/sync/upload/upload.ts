@@ -3,15 +3,14 @@
  * explains why: a push or a round sends only what has survived, so a member could neither judge an overwritten write nor
  * keep a batch whole if the device is lost.
  *
- *     sending ──postponed──▶ waits without limit, then starts again at the first batch that the member lacks
- *        └──a gap that no member can fill, or a batch beyond a limit──▶ off ──the member has all own events──▶ sending
+ *     sending ──the member refuses a message──▶ refused ──nothing is in flight──▶ sending, after a pause
+ *        │                                         └──20 s of unexplained refusals──▶ off
+ *        └──a gap in the history, or a batch that is too large──▶ off ──the member has all own events──▶ sending
  *
  * While it is off, and to a member of an earlier release, pushes and rounds send the leaf's writes. Rules may then decide
  * differently, so no outage turns it off.
  *
  * ⚑ upload-first: otherwise pushes and rounds wait until all batches are sent, because any record may show a later one.
- * ⚑ upload-one-judge: of the members that judge its writes, the leaf uploads to one. Another would judge a batch against
- * the later ones that it has from the first. It gets its turn when it has made no progress for `UPLOAD_STALL_MS`.
  */
 import { Clock, clockOf, dotsOf } from '../../../../crdts/causality/clock.ts';
 import type { Dot } from '../../../../crdts/causality/dot.ts';
@@ -19,24 +18,18 @@ import type { Path } from '../../../../crdts/encoding/path.ts';
 import type { Entry } from '../../../../crdts/records/record.ts';
 import { compressUpload } from '../../protocol/compression.ts';
 import { MESSAGE_BYTES_MAX } from '../../protocol/messages.ts';
+import { unreachable } from '../../protocol/unreachable.ts';
 import type { Core } from '../core.ts';
 import type { Link } from '../link.ts';
 import type { Outbox } from '../flow/outbox.ts';
 import { encodeClock } from '../clocks/wire-clock.ts';
+import { Backoff } from './backoff.ts';
 import { BatchReader, type UploadFeatures } from './batch-reader.ts';
 import { type Batch, BATCHES_MAX, BatchWriter } from './format.ts';
 import { type History, WITHHELD_PATH } from './history.ts';
+import { Turn, UPLOAD_STALL_MS } from './turn.ts';
+import { type Wait, waitFor } from './wait.ts';
 
-/** Longer: a write waits longer for a member that has stopped answering. Shorter: two members judge it more often. */
-const UPLOAD_STALL_MS = 2_000;
-/**
- * How long a batch is sent again that the member rejects without waiting for anything. It then exceeds a limit on
- * records.
- */
-const STALL_MS = 20_000;
-/** The pause after a refusal is half the time without progress, within these bounds. */
-const RETRY_MS_MIN = 50;
-const RETRY_MS_MAX = 2_000;
 /** The time that a member needs to judge a full burst. Bursts that came faster would queue there, and hold up its other users. */
 const BURST_MS = 50;
 /** A batch has at most 8 MiB, but its records may forward large values of others. A round sends those in portions. */
@@ -52,10 +45,21 @@ export interface Uploads {
   validatingLink: Link | null;
 }
 
-/** How long the member has lacked the same event first. */
-interface Wait {
-  readonly dot: Dot;
-  readonly sinceMs: number;
+/** The file's header draws the transitions. */
+type State =
+  /** Sending continues at `position`. Null means that it starts at the first event that the member lacks. */
+  | { readonly type: 'sending'; readonly position: Dot | null }
+  /** The member has refused a message. It also refuses those behind it, so the leaf waits until none is in flight. */
+  | { readonly type: 'refused' }
+  /** The leaf cannot upload to this member. Pushes and anti-entropy rounds send its writes instead. */
+  | { readonly type: 'off' };
+
+const FROM_FIRST_LACKING: State = { type: 'sending', position: null };
+
+/** A gap in the history, at which the upload has stopped. See `#atGap`. */
+interface Gap extends Wait {
+  /** True once the leaf has asked the member about this gap. A refusal resets it, so that the leaf asks again. */
+  isAsked?: boolean;
 }
 
 export class Upload {
@@ -66,22 +70,13 @@ export class Upload {
   readonly #outbox: Outbox;
   readonly #uploads: Uploads;
   readonly #onSent: (path: Path) => void;
-  /** Where sending goes on. Null means at the first event that the member lacks. */
-  #position: Dot | null = null;
-  #isOff = false;
-  #isRefused = false;
+  readonly #backoff: Backoff;
+  readonly #turn: Turn;
+  #state = FROM_FIRST_LACKING;
+  /** The latest gap. It outlasts a change of state, so that the wait at one gap does not start again after a refusal. */
+  #gap: Gap | null = null;
   /** Whether a batch was sent that the member refuses even without rules. */
   #hasForcedRefusal = false;
-  #retryMs = 0;
-  #turn: Wait | null = null;
-  #hasTurn = false;
-  #stall: Wait | null = null;
-  #rejection: Wait | null = null;
-  /** The member's `postponed` at the last pause. */
-  #postponed: Link['postponed'] = null;
-  #gap: Wait | null = null;
-  /** The gap about which the member was asked, unless it has postponed the answer. */
-  #askedGap: Wait | null = null;
   /** The batches of the current *burst*: the messages that follow each other without a pause. */
   #burstCount = 0;
   /** The next burst waits until this time, unless the last one is acknowledged before. */
@@ -93,43 +88,60 @@ export class Upload {
     this.#outbox = outbox;
     this.#uploads = uploads;
     this.#onSent = onSent;
+    this.#backoff = new Backoff(core, link, uploads.history.runs);
+    this.#turn = new Turn(core, link, uploads);
   }
 
   /** Whether the leaf's own writes go this way. */
   get isOn(): boolean {
-    return this.#link.info?.readsUploads === true && !this.#isOff;
+    return this.#link.info?.readsUploads === true && this.#state.type !== 'off';
   }
 
   /** Sends what it can. Returns true if pushes and rounds may go on. Throws `RecordDamaged`. */
   advance(nowMs: number): boolean {
     const { peer, info } = this.#link;
     const isDone = this.#advance(nowMs);
-    if (this.#isOff && info?.appliesRules === true) this.#uploads.history.unjudged.add(peer.behind);
+    if (this.#state.type === 'off' && info?.appliesRules === true) this.#uploads.history.unjudged.add(peer.behind);
     return isDone;
   }
 
   #advance(nowMs: number): boolean {
     const { peer, info } = this.#link;
     const { runs } = this.#uploads.history;
-    const outbox = this.#outbox;
+    const state = this.#state;
     this.dueMs = Infinity;
     if (info?.readsUploads !== true) return true;
-    if (this.#isOff && (!outbox.isEmpty || [...peer.behind.actors()].some((actor) => runs.has(actor)))) return true;
-    this.#isOff = false;
-    // The member refuses all that was sent before its refusal was known.
-    if (this.#isRefused && !outbox.isEmpty) return false;
-    const position = this.#position;
-    const isCaughtUp = position !== null && runs.firstFrom(position) === null;
-    const first = isCaughtUp ? null : runs.firstLacking(peer, position);
-    if (this.#isRefused && first !== null) this.#pause(first, nowMs);
-    this.#isRefused = false;
+    switch (state.type) {
+      case 'sending': {
+        const isCaughtUp = state.position !== null && runs.firstFrom(state.position) === null;
+        return this.#sendIfDue(isCaughtUp ? null : runs.firstLacking(peer, state.position), nowMs);
+      }
+      case 'refused': {
+        if (!this.#outbox.isEmpty) return false;
+        const first = runs.firstLacking(peer, null);
+        if (first !== null && this.#backoff.afterRefusal(first, nowMs) === 'give up')
+          return this.#turnOff('upload: stalled');
+        this.#state = FROM_FIRST_LACKING;
+        return this.#sendIfDue(first, nowMs);
+      }
+      case 'off':
+        if (!this.#outbox.isEmpty || [...peer.behind.actors()].some((actor) => runs.has(actor))) return true;
+        this.#state = FROM_FIRST_LACKING;
+        return this.#sendIfDue(runs.firstLacking(peer, null), nowMs);
+      default:
+        return unreachable(state);
+    }
+  }
+
+  /** `first` is the next event to send, or null if all are sent. The result is that of `advance`. */
+  #sendIfDue(first: Dot | null, nowMs: number): boolean {
+    const outbox = this.#outbox;
     if (first === null) {
-      this.#position = runs.end;
-      this.#hasTurn = false;
+      this.#state = { type: 'sending', position: this.#uploads.history.runs.end };
+      this.#turn.allSent();
       return true;
     }
-    if (this.#isOff) return true;
-    this.dueMs = Math.max(this.#retryMs, this.#turnMs(first, nowMs));
+    this.dueMs = Math.max(this.#backoff.untilMs, this.#turn.request(first, nowMs));
     if (nowMs < this.dueMs) return false;
     // As with pushes, writes are collected while the last ones are in flight.
     this.dueMs = outbox.hasPush ? Math.max(outbox.pushMs, this.#burstJudgedMs) : outbox.pushMs;
@@ -140,54 +152,16 @@ export class Upload {
 
   /** The member has refused a message. */
   refused(): void {
-    this.#isRefused = this.isOn;
-    this.#askedGap = null;
-    this.#position = null;
+    if (this.isOn) this.#state = { type: 'refused' };
+    if (this.#gap !== null) this.#gap.isAsked = false;
   }
 
-  #pause(first: Dot, nowMs: number): void {
-    const { refusalDots, postponed } = this.#link;
-    // The member postpones refusals until the earlier notices are here, which may take long on a slow link.
-    if (refusalDots !== null && !this.#core.engine.clock.contains(refusalDots)) this.#stall = this.#rejection = null;
-    if (postponed !== this.#postponed || this.#mayAwaitMember()) this.#rejection = null;
-    this.#postponed = postponed;
-    this.#rejection = waitFor(first, this.#rejection, nowMs);
-    const stalledMs = nowMs - (this.#stall = waitFor(first, this.#stall, nowMs)).sinceMs;
-    this.#retryMs = nowMs + Math.min(Math.max(RETRY_MS_MIN, stalledMs / 2), RETRY_MS_MAX);
-    if (nowMs - this.#rejection.sinceMs >= STALL_MS) this.#turnOff('upload: stalled');
-  }
-
-  /** A member of 0.2.0 sends no `postponed`. It waits while it lacks events of others that another member may have. */
-  #mayAwaitMember(): boolean {
-    const { holders, memberLinks } = this.#core;
-    const { peer, info } = this.#link;
-    const missing = peer.behind.minus(this.#uploads.history.runs.allFrom(null));
-    const lacking = [...memberLinks].filter((link) => link.isReady && link.peer.behind.contains(missing));
-    const mayHave = (member: string): boolean => !lacking.some((link) => link.info?.node === member);
-    return info?.appliesRules === true && !missing.isEmpty && [...holders.listed()].some(mayHave);
-  }
-
-  #turnOff(reason: string): void {
+  /** Falls back to pushes and rounds. It returns true, like `advance`, because those may now send. */
+  #turnOff(reason: string): true {
     this.#core.count(reason);
-    this.#isOff = true;
+    this.#state = { type: 'off' };
     this.#link.postponed = null;
-    this.#position = null;
-  }
-
-  /** Returns the time from which this link may send `first`. */
-  #turnMs(first: Dot, nowMs: number): number {
-    const link = this.#link;
-    const uploads = this.#uploads;
-    if (link.info?.appliesRules !== true) return 0;
-    if (uploads.validatingLink?.isReady !== true) uploads.validatingLink = link;
-    if (uploads.validatingLink === link || this.#hasTurn) return 0;
-    const turnMs = (this.#turn = waitFor(first, this.#turn, nowMs)).sinceMs + UPLOAD_STALL_MS;
-    if (nowMs < turnMs) return turnMs;
-    this.#core.count('upload: turn taken');
-    // If the judge has the batch, the two members cannot reach each other. This one is then only brought up to date.
-    if (uploads.validatingLink.peer.has(first.actor, first.n)) this.#hasTurn = true;
-    else uploads.validatingLink = link;
-    return 0;
+    return true;
   }
 
   /** Sends one message. Returns true if nothing is left to send. */
@@ -215,11 +189,10 @@ export class Upload {
       if (typeof batch === 'string') break;
     }
     if (!reader.dropped.isEmpty) history.unjudged.add(reader.dropped);
-    this.#position = position;
+    this.#state = { type: 'sending', position };
     const isLast = history.runs.firstFrom(position) === null;
     if (writer.batches.length > 0 && !this.#sendMessage(writer, isLast, nowMs))
-      this.#turnOff('upload: batch too large');
-    if (this.#isOff) return true;
+      return this.#turnOff('upload: batch too large');
     if (isGap) return this.#atGap(position, nowMs);
     if (!isLast) this.dueMs = nowMs;
     return isLast;
@@ -255,12 +228,12 @@ export class Upload {
    */
   #atGap(position: Dot, nowMs: number): boolean {
     const { history, outcomes } = this.#uploads;
-    const gap = (this.#gap = waitFor(position, this.#gap, nowMs));
+    const gap: Gap = (this.#gap = waitFor(position, this.#gap, nowMs));
     const isJudged = this.#link.info?.appliesRules === true;
     const mayBeSent = history.mayBeSent(position) || outcomes.isHandedBack(clockOf([position]));
     if (isJudged && (nowMs < gap.sinceMs + UPLOAD_STALL_MS || !this.#outbox.isEmpty))
-      this.dueMs = this.#retryMs = nowMs + RETRY_MS_MIN;
-    else if (isJudged && mayBeSent && this.#askedGap !== gap) {
+      this.dueMs = this.#backoff.pauseBriefly(nowMs);
+    else if (isJudged && mayBeSent && !gap.isAsked) {
       const { actor } = position;
       // A member of an earlier release closes the link if an actor's first batch lacks the node record.
       const from = Math.max(2, position.n);
@@ -268,9 +241,9 @@ export class Upload {
       const writer = new BatchWriter(0);
       writer.add({ actor, from, to, isSplit: true, records: [] });
       this.#sendMessage(writer, true, nowMs);
-      this.#askedGap = gap;
-    } else this.#turnOff('upload: gap in the history');
-    return this.#isOff;
+      gap.isAsked = true;
+    } else return this.#turnOff('upload: gap in the history');
+    return false;
   }
 
   /** ⚑ upload-later: a member cannot tell the order of actors, so one message passes over no events between two. */
@@ -321,6 +294,3 @@ export class Upload {
     return batches.every(({ records }) => records.every(({ entries }) => entries.every(isOwn)));
   }
 }
-
-const waitFor = (dot: Dot, earlier: Wait | null, nowMs: number): Wait =>
-  earlier?.dot.actor === dot.actor && earlier.dot.n === dot.n ? earlier : { dot, sinceMs: nowMs };
