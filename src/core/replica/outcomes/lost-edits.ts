@@ -1,19 +1,34 @@
 /**
- * Hands back a leaf's edits of a row that somebody else has deleted concurrently.
+ * Finds a leaf's edits of a row that another user has deleted concurrently, and lists them as unsaved among its refused
+ * writes. Otherwise that work would vanish silently, because no member has refused it.
  *
- * A delete removes the values that it has seen. So the leaf's own values in a row with `~edited` and no `id` are exactly
- * the lost ones, whichever write reached a member first. Other replicas leave them to it (src/app/collections/writing/leftovers.ts).
- * A stock shows a lost addition only by its flag, and may lack `~edited`. stock-additions.ts has the amounts.
+ * A row is a map with a record for each field. It exists while its field `id` has a value, and each update also sets
+ * its flag `~edited`. A delete removes only the values that it has seen:
  *
- *     suspected ──the row lacks no cause──▶ copied ──accepted, and the member's data is here──▶ listed
- *                                              ├──refused or withheld, and so listed already──▶ forgotten
- *                                              └──the row returns with the value──▶ forgotten, also once listed
+ *     both have the row        id = 't1', title = 'Tea'
+ *     Ann, offline, updates    title = 'Coffee', ~edited
+ *     Bob deletes the row      removes id and 'Tea'
+ *     after the join           title = 'Coffee', ~edited, and no id
  *
- * An upload can overtake a long download that has the delete. So edits of rows also count as unsaved until a member has
- * delivered what it had when it connected.
+ * Ann's leaf now lists title = 'Coffee' with the reason 'The row was deleted.' In general, the leaf's own values in a
+ * row with `~edited` and no `id` are exactly its lost edits, whichever write reached a member first. Other replicas
+ * leave those values in place for it to find (src/app/collections/writing/leftovers.ts). Stocks differ: a lost addition
+ * shows only in the stock's flag, possibly without `~edited`, and stock-additions.ts has its amount.
  *
- * The batch stays accepted, and its other writes stand. A member without rules could not refuse it: it gets merged
- * batches, as do the other members, and cannot tell a deleted row from one that has yet to arrive without waiting for them.
+ * A row that seems to have lost edits goes through these states:
+ *
+ *     suspected ──no event of its insert or delete can still be on its way──▶ copied to the row's key (lost-rows.ts)
+ *     copied ──the edit is accepted, and a member has delivered its data──▶ listed
+ *        ├──the edit is refused or withheld, and so is listed already──▶ forgotten
+ *        └──the row comes back with the value, as by an undo──▶ forgotten, even if it was listed
+ *
+ * When a leaf reconnects, its upload may be acknowledged long before its download delivers the delete. The app would
+ * then be told that the edit is saved. So edits of rows count as unsaved until a member has delivered the data that it
+ * had when it connected.
+ *
+ * The edit's batch stays accepted, and its writes to other rows keep their effect. Members could not refuse it instead.
+ * A member without rules gets several batches merged into one, as do the members that get them second-hand. And a
+ * member cannot tell a deleted row from one that has yet to arrive, unless it waits for all other members.
  */
 import { toByteString } from '../../../../crdts/encoding/bytes.ts';
 import { Clock, clockOf } from '../../../../crdts/causality/clock.ts';
@@ -42,16 +57,29 @@ export class LostEdits {
   readonly #refusals: RefusalInbox;
   readonly #outcomes: Outcomes;
   readonly #additions: StockAdditions;
-  /** Earlier events are those of another store, whose writer id this one has got. */
+  /**
+   * Events with an earlier timestamp are not this store's. An ephemeral store may take over the writer id of an earlier
+   * store, and must not list that store's edits. For other stores, this is 0.
+   */
   readonly #startTime: number;
-  /** Rows by the paths of their maps. All but the touched ones have a key (lost-rows.ts). */
+  /**
+   * The rows whose `id`, `~edited` or stock has changed since the last `advance`. A row is named by the path of its
+   * map.
+   */
   readonly #touched = new Set<Path>();
+  /** The rows that wait for `#examine`. These and the copied ones have a stored key, so they survive a restart. */
   readonly #suspected = new Set<Path>();
+  /**
+   * The rows with copied edits that are not listed yet, with the dots of those edits and a test of when to list them.
+   */
   readonly #copied = new Map<Path, { readonly dots: Clock; readonly isDue: () => boolean }>();
-  /** False while no row has had a key, which saves a first sync one lookup per row. */
+  /** False until some row gets a key. This saves one lookup for each row during a first sync. */
   #mayHaveKeys: boolean;
   readonly #metLinks = new WeakSet<Link>();
-  /** During such a download: the own events that set `~edited`. */
+  /**
+   * Set while the leaf downloads data that may include a delete. `dots` are its own events that set `~edited`, which
+   * count as unsaved until `isDelivered` returns true.
+   */
   #download: { readonly dots: Clock; readonly isDelivered: () => boolean } | null = null;
 
   constructor(parts: RoleParts, refusals: RefusalInbox, outcomes: Outcomes) {
@@ -66,15 +94,19 @@ export class LostEdits {
     this.#mayHaveKeys = this.#suspected.size > 0;
   }
 
-  /** Call for every change to a record. A follower tab may edit a row after its delete has arrived. */
+  /**
+   * Call for every change to a record, including local ones. A follower tab that lags behind may edit a row after the
+   * delete has arrived here.
+   */
   changed(path: Path, before: StoredRecord, after: StoredRecord): void {
     try {
       this.#additions.changed(path, before, after);
     } catch (error) {
-      // The record has changed already, so the other components must still hear of it.
+      // A corrupt record must not make this throw. The change is applied already, and the caller must still report it
+      // to the other components.
       if (!isCorruptionError(error)) throw error;
     }
-    // `entries` would read the whole of a large counter.
+    // The path is tested first, because `after.entries` would read all of a large counter.
     if (isStockFlag(path) && isSeal(path, after.entries)) this.#touched.add(path.slice(0, endOfName(path, 0) + 1));
     const suffix = path.endsWith(ID_SUFFIX) ? ID_SUFFIX : EDITED_SUFFIX;
     if (!path.endsWith(suffix) || path[0] === SYSTEM) return;
@@ -82,7 +114,7 @@ export class LostEdits {
     if (map.length === endOfName(path, 0) + 1) this.#touched.add(map);
   }
 
-  /** Call after each event, and before each commit. */
+  /** Moves the rows through their states. Call it after each input to the replica, and before each commit. */
   advance(): void {
     const { store } = this.#core.engine;
     this.#additions.advance();
@@ -102,7 +134,8 @@ export class LostEdits {
       }
       this.#suspected.add(map);
     }
-    // Rows mostly wait for the same thing, so each queue stops at the first that waits, and moves it to its end.
+    // Rows mostly wait for the same thing, so testing all of them on every call would be wasted work. Each of the two
+    // queues stops at the first row that must wait, and moves it to the end so that it cannot block the others.
     for (const map of this.#suspected) {
       this.#suspected.delete(map);
       if (unlessCorrupt(() => this.#examine(map))) continue;
@@ -122,6 +155,7 @@ export class LostEdits {
     }
   }
 
+  /** Makes the leaf's own updates of rows among `dots` count as unsaved until the current download has ended. */
   #keepUnsaved(dots: Clock): true {
     const own = new Clock();
     dots.forEach((actor, from, to) => this.#parts.history?.runs.has(actor) && own.add(actor, from, to));
@@ -136,18 +170,20 @@ export class LostEdits {
     return hasValue(this.#parts.shown(path, this.#core.engine.read(path)));
   }
 
-  /** Returns the leaf's values that a delete of the row has hidden. */
+  /** Returns the values that this leaf has entered in the row, and that a delete of the row has hidden. */
   #ownEditsAt(map: Path): LostEdit[] {
     const { core, replica } = this.#parts;
     if (!replica.reach.holds(map)) return [];
-    // A new row with this id gets the other values, but has stocks of its own.
+    // If a new row has the same id, it shows the surviving values, so they are not lost. Only additions to stocks are,
+    // because the insert has sealed the old row's stocks and started new ones.
     if (this.#has(map + ID_SUFFIX))
       return this.#additions
         .flagsUnder(map)
         .filter((flag) => isSeal(flag, core.engine.read(flag).entries))
         .flatMap((flag) => this.#ownEditsIn(flag, core.engine.read(flag)));
     const isEdited = this.#has(map + EDITED_SUFFIX);
-    // Without `~edited`, only additions by a stock's handle are edits of the row. Other values were written to a plain map.
+    // Without `~edited`, the map may not be a row at all. Only an addition to a stock, made while the map was a row,
+    // counts as an edit then. The other values were written to a plain map.
     if (!isEdited && !this.#additions.under(map).some(({ wasInRow }) => wasInRow)) return [];
     return [...core.engine.records(map, endOfPrefix(map))]
       .filter(([path]) => isEdited || isStockFlag(path))
@@ -162,7 +198,11 @@ export class LostEdits {
     return isStockFlag(path) ? edits.flatMap((flag) => this.#withAdditions(flag)) : edits;
   }
 
-  /** Returns a stock's flag, and for each line of its ledger the sum of the lost additions. Without those, returns nothing. */
+  /**
+   * Returns a stock's flag, followed by one edit for each counter of its ledger, with the sum of the lost additions.
+   * Refused and withheld additions are left out, because they are listed already. If no addition is left, it returns
+   * nothing.
+   */
   #withAdditions(flag: LostEdit): LostEdit[] {
     const sums = new Map<Path, { readonly id: string; readonly amount: number }>();
     for (const { id, line, amount } of this.#additions.under(flag.path)) {
@@ -175,7 +215,11 @@ export class LostEdits {
     return lines.length === 0 ? [] : [flag, ...lines];
   }
 
-  /** Brings the row's key up to date. Returns false while a part of its delete or insert may be missing. */
+  /**
+   * Copies the row's lost edits to its key, and forgets those whose value is back in the row. Returns false, and
+   * changes nothing, while `id` may be missing for another reason than a delete. That is so while a record may be
+   * corrupt, or while the causal context of `id` or `~edited` shows that events have yet to arrive.
+   */
   #examine(map: Path): boolean {
     const { engine } = this.#core;
     const awaitsEvents = (path: Path): boolean => engine.causalContextOf(engine.read(path), path)?.isEmpty === false;
@@ -186,10 +230,12 @@ export class LostEdits {
     const returned: string[] = [];
     const exists = this.#has(map + ID_SUFFIX);
     for (const edit of lostEditsAt(engine.store, map) ?? []) {
-      // A follower tab may have added to the stock since the copy. The current sum includes the copied one.
+      // A follower tab may have added to the stock since the copy was made. The current sum includes the copied one,
+      // and replaces it.
       if (!edit.isListed && paths.has(edit.path) && stockRecordAt(edit.path) !== null) continue;
       const isDismissed = edit.isListed && engine.store.get(REFUSED + edit.id) === undefined;
       if (!(exists && this.#isBackInRow(edit))) {
+        // A dismissed edit is remembered while its value is still in the record, or it would be listed again.
         if (!isDismissed || edits.has(edit.id)) edits.set(edit.id, edit);
       } else if (edit.isListed) returned.push(edit.id);
     }
@@ -198,11 +244,15 @@ export class LostEdits {
     return true;
   }
 
-  /** The undo of a delete writes the values that it finds again, so they have new dots. */
+  /**
+   * Whether the row, which exists again, has this edit's value. Registers are compared by value, because the undo of a
+   * delete writes the values again under new dots.
+   */
   #isBackInRow(edit: LostEdit): boolean {
     const { engine } = this.#core;
     const { id, path, type } = edit;
-    // A ledger outlives the row. Its lines count while their generation is open.
+    // A stock's ledger outlives the row, so its counters prove nothing. They count only while their generation's flag
+    // is on.
     const stock = stockRecordAt(path);
     if (stock !== null) return isOn(engine.read(openPath(stock.map, stock.generation)).entries, 0);
     if (type === 'counter') return engine.pathOf(...dotOfId(id)) !== null;
@@ -211,8 +261,9 @@ export class LostEdits {
     return ofKind(engine.read(path).entries, 'live').some(isSame);
   }
 
+  /** Adds the row's copied edits to the refused writes, except those that are there already. */
   #list(map: Path): true {
-    // The refusal of an earlier addition has lowered the amount.
+    // The edits are read again, because a stock's sum is lower if one of its additions was refused since the copy.
     const current = new Map(this.#ownEditsAt(map).map((edit) => [edit.id, edit]));
     const edits = (lostEditsAt(this.#core.engine.store, map) ?? []).filter(
       (edit) => !this.#outcomes.isHandedBack(eventsOf([edit])),
@@ -238,6 +289,9 @@ export class LostEdits {
     return true;
   }
 
+  /**
+   * Stores the row's edits. Those that are not listed yet count as unsaved, and the row waits in `#copied` for them.
+   */
   #update(map: Path, edits: readonly LostEdit[]): void {
     this.#store(map, edits.length === 0 ? null : edits);
     this.#copied.get(map)?.dots.forEach((actor, from, to) => this.#outcomes.unlisted.remove(actor, from, to));
@@ -247,13 +301,20 @@ export class LostEdits {
     if (!dots.isEmpty) this.#copied.set(map, { dots, isDue: this.#watch(dots) });
   }
 
-  /** Returns a test of whether these events have a verdict, and a member's data is here. It may have the row again. */
+  /**
+   * Returns a function that tells whether these events have an outcome, and a member has delivered its data. That data
+   * may bring the row back. The function always calls both tests, because each fixes what it waits for when it is
+   * called.
+   */
   #watch(dots: Clock): () => boolean {
     const [outcome, isDelivered] = [this.#outcomes.watch(dots), this.#watchDelivery()];
     return () => [isDelivered(), outcome() !== 'pending'].every(Boolean);
   }
 
-  /** Returns a test of whether a member has delivered what it had at the first call. */
+  /**
+   * Returns a function that tells whether some member has delivered the events that the leaf lacked when the function
+   * first saw that link. Later events do not count, or it might never return true while other users keep writing.
+   */
   #watchDelivery(): () => boolean {
     const awaited = new WeakMap<Link, Clock>();
     const hasDelivered = (link: Link): boolean => {
@@ -281,7 +342,10 @@ function eventsOf(edits: readonly Pick<LostEdit, 'id'>[]): Clock {
   return dots;
 }
 
-/** Returns false if `step` meets a corrupt record. The row then waits for the repair. */
+/**
+ * Returns the result of `step`, or false if it reads a corrupt record. The row then waits until that record is
+ * repaired.
+ */
 function unlessCorrupt(step: () => boolean): boolean {
   try {
     return step();

@@ -1,8 +1,14 @@
 /**
- * Finds the entered values in the leftovers of a deleted row, and stores which of them a leaf hands back. lost-edits.ts
- * writes these keys. A collection reads them before it removes leftovers, in any tab.
+ * Reads the *leftovers* of a deleted row: the values that were written concurrently with the delete, and so survived
+ * it. No collection shows them. The leaf that wrote them lists them as unsaved, and lost-edits.ts has an example.
  *
- *     h s l <path of the row's map> → checksum, then for each edit: is it listed, its path, its refused record
+ * This file has the parts that other code needs too. It finds the values that users have entered among the leftovers,
+ * and defines the local key in which a leaf stores its copy of them:
+ *
+ *     h s l <path of the row's map> → checksum, then per edit: whether it is listed, its path, its `RefusedRecord`
+ *
+ * lost-edits.ts writes these keys. A collection in any tab reads them before it removes leftovers, so that it does not
+ * remove a value that its writer has yet to find.
  */
 import { Writer } from '../../../../crdts/encoding/bytes.ts';
 import { documentOf } from '../../../../crdts/documents/chunk-path.ts';
@@ -34,17 +40,23 @@ import { readChecksummed, withChecksum } from '../../sync/checksummed.ts';
 
 export const LOST_ROWS: Key = 'h\0\0sl';
 
-/** One value in a deleted row. Its id names the event. */
+/** One value that a user has entered in a deleted row. Its id has the timestamp and the dot of the event. */
 export interface LostEdit extends RefusedRecord {
   readonly path: Path;
-  /** It is among the refused writes, or the app has dismissed it. Its value is then not stored here. */
+  /**
+   * True once the edit was added to the refused writes, even if the app has dismissed it since. Its value is then no
+   * longer stored under the row's key.
+   */
   readonly isListed: boolean;
 }
 
 /**
- * Returns what users have entered in one record. That leaves out defaults, restored values, positions, documents, and a
- * move to the trash, which the delete has fulfilled. A stock's ledger outlives the row, so only its flag counts. That stands
- * for additions, whose amounts only their writer knows (stock-additions.ts).
+ * Returns the values that users have entered in one record of a row. It leaves out the row's internal flags and
+ * position, defaults, values that an undo has restored, and documents. It also leaves out a move to the trash, because
+ * the delete has done what that user wanted.
+ *
+ * For a stock, it returns only the flag that each addition sets. The stock's ledger outlives the row, so it does not
+ * tell which additions were lost. Only their writer knows those amounts (stock-additions.ts).
  */
 export function editsIn(path: Path, entries: readonly Entry[]): LostEdit[] {
   const { key, fields, type, element } = parsePath(path);
@@ -63,7 +75,7 @@ export function editsIn(path: Path, entries: readonly Entry[]): LostEdit[] {
   });
 }
 
-/** The host of a store or space. */
+/** The host of a store or space, with the optional access to its engine that `unclaimedIn` needs. */
 export type RowHost = Host<unknown> & {
   readonly context?:
     | {
@@ -74,13 +86,21 @@ export type RowHost = Host<unknown> & {
     | undefined;
 };
 
-/** The leftovers of a purged row wait until members have removed its children, because they look for `~purged`. */
+/**
+ * Whether the row has leftovers: an update has set its flag `~edited`, but it has no `id`. The result is false while
+ * the row has `~purged`. Members look for that field to remove the children of a purged row, so it must stay until they
+ * have.
+ */
 export function hasLeftovers(host: RowHost, map: Path): boolean {
   const has = (suffix: Path): boolean => isPresent(map + suffix, host.entries(map + suffix), 0);
   return has(EDITED_SUFFIX) && !has(ID_SUFFIX) && !has(PURGED_SUFFIX);
 }
 
-/** Returns the values in a deleted row that a leaf may not have found yet. Whoever removes them has never shown them. */
+/**
+ * Returns the *unclaimed* leftovers of a row: values that a leaf may have written, and that this store has not copied
+ * to the row's key. They should not be removed yet. The user who would remove them has never seen them, and their
+ * writer needs them to find out that its edit was lost.
+ */
 export function unclaimedIn(host: RowHost, map: Path): LostEdit[] {
   const observed = host.context?.observed;
   if (observed === undefined || !hasLeftovers(host, map)) return [];
@@ -94,9 +114,10 @@ export function unclaimedIn(host: RowHost, map: Path): LostEdit[] {
 }
 
 /**
- * Returns the batch of an insert, which removes what an earlier row has left. Unclaimed values stay and are concurrent
- * with it, as they would be if they arrived after it. A stock's flag never stays, because the new row would get the
- * whole amount of the old one.
+ * Returns the batch that inserts a row where a deleted row had the same id. It has the insert's `edits`, and removes
+ * the old row's leftovers. Unclaimed values stay as if they were concurrent with the insert, which gives the same
+ * result as if they had arrived after it. A stock's flag never stays, because the new row would get the old row's whole
+ * amount.
  */
 export function overLeftovers(host: RowHost, map: Path, edits: readonly Edit[]): Edit[] {
   const kept = new Set(unclaimedIn(host, map).flatMap(({ path }) => (isStockFlag(path) ? [] : path)));
@@ -106,7 +127,7 @@ export function overLeftovers(host: RowHost, map: Path, edits: readonly Edit[]):
   ];
 }
 
-/** Makes the edit of a register keep the values that it has seen. */
+/** Changes the edit of a register so that it adds its value beside the existing ones, instead of replacing them. */
 export const beside = (edit: Edit): Edit => ({
   ...edit,
   isBeside: true,
@@ -116,7 +137,10 @@ export const beside = (edit: Edit): Edit => ({
   },
 });
 
-/** Returns null if the row has no key, or a corrupt one. It is empty until the leaf has the whole delete. */
+/**
+ * Returns the edits under a row's key, or null if that key is absent or corrupt. The list is empty while the leaf
+ * suspects a loss, but may not have received the whole delete yet.
+ */
 export const lostEditsAt = (store: OrderedStore, map: Path): LostEdit[] | null =>
   readChecksummed(store.get(LOST_ROWS + map), (reader) => {
     const edits: LostEdit[] = [];

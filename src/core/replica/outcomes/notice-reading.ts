@@ -1,6 +1,10 @@
 /**
- * Decodes the notices among a replica's records. src/core/cluster/notices.ts has their format. A notice with a corrupt payload
- * is read as a refusal whose content is missing, because there may be no intact copy to fetch.
+ * Decodes the notices among a replica's records. A *notice* is a system record in which a member tells a leaf that a
+ * batch was refused, with the batch's values and the reason. A large batch is divided into several records, the *parts*
+ * of the notice. src/core/cluster/notices.ts has the format.
+ *
+ * A notice with a corrupt payload is not an error here, because there may be no intact copy to fetch. It is read as a
+ * refusal whose content is missing, so that the leaf still learns that a write was refused.
  */
 import { concat } from '../../../../crdts/encoding/bytes.ts';
 import { Clock } from '../../../../crdts/causality/clock.ts';
@@ -19,18 +23,20 @@ import {
   type StoredNotice,
 } from '../../cluster/notices.ts';
 
-/** A leaf of an earlier release gets notices for this many records of a batch. */
+/** A leaf of an earlier release gets one notice for each record of a refused batch, but at most this many. */
 export const BATCH_NOTICES_MAX = 20;
 
 /**
- * Stands for a notice that cannot be read. It has a `user`, because a member treats a part without one as a summary of
- * dropped batches, which does not count towards the limit on notices (rules/notifying/notices.ts).
+ * Stands for a notice that cannot be decoded. It needs a `user`, even an empty one. A member takes a part without a
+ * user for a summary of dropped batches, and would not count it towards the limit on notices
+ * (rules/notifying/notices.ts).
  */
 const CORRUPT: StoredNotice = {
   ...{ key: '', fields: [], type: 'register', isTooLarge: true, user: '' },
   ...{ reason: 'The notice of a refused write is corrupt.', atMs: 0, batchSize: 1 },
 };
 
+/** Decodes the payload of a notice. It never throws: for an invalid payload, it returns a placeholder. */
 export function noticeIn(body: Uint8Array): StoredNotice {
   try {
     const notice = decodeValue(body) as unknown as StoredNotice;
@@ -46,16 +52,20 @@ export function noticeIn(body: Uint8Array): StoredNotice {
   }
 }
 
+/** Returns the notice or the part that is stored at `path`, or undefined if there is none. */
 export function noticeAt(engine: Engine, path: Path): StoredNotice | undefined {
   const [entry] = ofKind(engine.read(path).entries, 'live').toSorted(byPrecedence);
   return entry && noticeIn(entry.body);
 }
 
-/** Returns what the notice at `path` says, or null if it or another of its parts is absent. */
+/**
+ * Returns the refused batch that the notice at `path` describes. `path` may be that of any part. Returns null while a
+ * part is absent.
+ */
 export function refusedAt(engine: Engine, path: Path): RefusedBatch | null {
   const paths = partsAt(path);
   const notices: StoredNotice[] = [];
-  // Parts arrive in order, so the last one is usually the one that is absent.
+  // Parts arrive in order, so looking for the last one first usually finds an incomplete notice with one read.
   for (const each of paths?.reverse() ?? [path]) {
     const notice = noticeAt(engine, each);
     if (notice === undefined) return null;
@@ -64,18 +74,21 @@ export function refusedAt(engine: Engine, path: Path): RefusedBatch | null {
   const notice = notices.find((each) => each !== CORRUPT) ?? CORRUPT;
   if (paths === null) return batchOfOne(idAt(path), notice);
   const bytes = concat(notices.map(({ part }) => part ?? NO_BYTES));
-  // A corrupt part adds no bytes, so the checksum fails. Every part also describes the batch's first record, so any
-  // intact part can still say what was refused.
+  // If a part is corrupt, the checksum of the whole fails. But every part also describes the batch's first record, so
+  // any intact part can still tell roughly what was refused.
   return crc32(bytes) === crcAt(path) ? decodeBatch(bytes) : outlineOf(path, notice);
 }
 
-/** Returns what one part says about its batch: the place of the first record, and how many others there are. */
+/**
+ * Returns what a single part tells about its batch: the reason, and which record was the first. The batch's other
+ * records are counted as missing.
+ */
 export const outlineOf = (path: Path, part: StoredNotice): RefusedBatch => ({
   ...batchOfOne(idAt(path), part),
   missingCount: part.batchSize - 1,
 });
 
-/** Converts a notice about one record. */
+/** Converts a notice that describes only one record into a refused batch with that record. */
 function batchOfOne(id: string, notice: StoredNotice): RefusedBatch {
   const { key, fields, type, reason, atMs, batchSize } = notice;
   const dots = new Clock();

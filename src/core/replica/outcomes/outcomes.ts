@@ -1,14 +1,28 @@
 /**
- * What has become of a leaf's batch, looked up by its dots. Quorums, the count of unsaved writes and dependent batches
- * all read it here.
+ * Tells what has become of a batch that a leaf has written, given its dots. Write quorums, the count of unsaved writes
+ * and the upload of dependent batches all ask here, so that they agree.
  *
- *     pending ──a member has it, and every notice that this member had announced by then is stored──▶ accepted
- *        ├──its notice arrives (refusal-inbox.ts)──▶ refused
- *        └──it is written off after a lost right (withholding.ts)──▶ withheld
+ *     pending ──a member has it, and all notices that this member had announced by then are stored──▶ accepted
+ *        ├──the notice of its refusal arrives (refusal-inbox.ts)──▶ refused
+ *        └──the leaf has lost the permission to send it, and discards it (withholding.ts)──▶ withheld
  *
- * A member's clock alone does not tell, because it also contains the events that are *handed back*: refused or withheld.
- * Those are stored, and outlast a dismissal. Only the latest are kept, so an older batch may be `forgotten`. So is one
- * that was overwritten and sent without its history (src/core/sync/upload/unjudged.ts).
+ * In Dynamo, a replica's acknowledgement means that it has the write. Here that is not enough. A member also adds the
+ * dots of a refused or withheld batch to its clock, or anti-entropy would send them forever. The leaf learns of a
+ * refusal from a *notice*, which is a system record that the member writes for it. The notice may arrive after the
+ * acknowledgement, so the member announces it first. For example:
+ *
+ * 1. A leaf uploads title = 'Tea' (dot a7) and price = −1 (dot a8), as two batches.
+ * 2. Member M accepts a7 and refuses a8. It writes a notice with the dot m31, and announces m31 in a `refusal` message.
+ * 3. M acknowledges the upload, so its clock has a7 and a8. Both are still pending, because the leaf cannot tell which
+ *    of them m31 is about.
+ * 4. The notice arrives and is on the leaf's disk. It names a8. Now a8 is refused, and a7 is accepted.
+ *
+ * The leaf stores the dots of refused and withheld batches, and keeps them after the app has dismissed those writes. It
+ * keeps only the latest ones, so it may be unable to tell the outcome of an older batch, which is then `forgotten`. So
+ * is a batch that was overwritten and sent without its history, because no member has validated it
+ * (src/core/sync/upload/unjudged.ts).
+ *
+ * An accepted edit can still be lost, if another user has deleted its row concurrently. lost-edits.ts handles that.
  */
 import { Clock } from '../../../../crdts/causality/clock.ts';
 import type { Dot } from '../../../../crdts/causality/dot.ts';
@@ -22,7 +36,7 @@ import { refusedDotsOf, RUNS_MAX, stateIn, versionIn, withheldRunsIn } from './s
 
 export type BatchOutcome = 'pending' | 'accepted' | WriteFailure['type'];
 
-/** Records that are searched for a sign that an old batch was accepted. */
+/** How many of an old batch's surviving events are examined for proof that the batch was accepted (`#isHeld`). */
 const SEARCHED_DOTS = 16;
 
 export interface OutcomesParts {
@@ -33,18 +47,20 @@ export interface OutcomesParts {
   readonly durable: () => number;
 }
 
+/** The stored dots of refused and withheld batches, decoded. It is valid while the store has the same `version`. */
 interface Stored {
   readonly version: number;
   readonly refused: Clock;
   readonly withheld: Clock;
-  /** The oldest event of each list that is full. */
+  /** The oldest dot in each of the two lists, if that list is full. The list may have dropped dots that are older. */
   readonly horizons: readonly Dot[];
 }
 
 export class Outcomes {
   /**
-   * Edits of deleted rows that are about to be handed back, and during a download those whose delete may be on its way
-   * (lost-edits.ts). They count as unsaved.
+   * Events that count as unsaved even if a member has accepted them. They are edits of deleted rows that are about to
+   * be listed as unsaved, and edits whose row's delete may be in a download that is under way. lost-edits.ts maintains
+   * them.
    */
   readonly unlisted = new Clock();
   readonly #parts: OutcomesParts;
@@ -56,13 +72,15 @@ export class Outcomes {
     this.#core = parts.core;
   }
 
+  /** Returns the current outcome of the batch with these dots. To wait for an outcome, use `watch`. */
   of(dots: Clock): BatchOutcome {
     return this.watch(dots)();
   }
 
   /**
-   * Returns a function that tells the current outcome. Unlike repeated calls of `of`, it does not wait for the notices of
-   * later batches, which may never stop coming.
+   * Returns a function that tells the current outcome. Once a member has the batch, the function waits only for the
+   * notices that the member has announced so far. Repeated calls of `of` would also wait for the notices of later
+   * batches, and might never succeed while those keep coming.
    */
   watch(dots: Clock): () => BatchOutcome {
     const { refusals, durable } = this.#parts;
@@ -82,7 +100,10 @@ export class Outcomes {
     };
   }
 
-  /** Returns the events that `of` calls pending and the unlisted ones, or undefined while no member's clock tells. */
+  /**
+   * Returns the events that no member is known to have decided, together with `unlisted`. A member's clock is used only
+   * if all notices that it has announced are on disk here. Returns undefined if there is no such member.
+   */
   pending(): Clock | undefined {
     const { refusals, durable } = this.#parts;
     let pending: Clock | undefined;
@@ -97,12 +118,18 @@ export class Outcomes {
     return pending;
   }
 
-  /** Whether any of these events is known to be refused or withheld. It may not be reverted yet. */
+  /**
+   * Whether any of these events is known to be refused or withheld. Its effect may still be visible in the local
+   * records.
+   */
   isHandedBack(dots: Clock): boolean {
     return !this.#handedBackAmong(dots).isEmpty;
   }
 
-  /** Returns those of these events on which no state rests, although members have them in their clocks. */
+  /**
+   * Returns those of `dots` that are refused, withheld or not validated. Members may have them in their clocks, but no
+   * stored value results from them.
+   */
   withoutEffectAmong(dots: Clock): Clock {
     const found = this.#handedBackAmong(dots);
     if (this.#parts.history !== null) found.addAll(this.#parts.history.unjudged.among(dots));
@@ -116,7 +143,7 @@ export class Outcomes {
     return found;
   }
 
-  /** Returns why these events can never be confirmed, if that is known. */
+  /** Returns the reason why no quorum can ever confirm these events, or undefined if no such reason is known. */
   failureOf(dots: Clock): WriteFailure | undefined {
     const { refused, withheld, horizons } = this.#stored;
     if (dots.overlaps(refused)) return { type: 'refused', ...this.#parts.refusals.causeOf(dots) };
@@ -128,7 +155,10 @@ export class Outcomes {
     return !dots.isEmpty && horizons.some(isBefore) && !this.#isHeld(dots) ? { type: 'forgotten' } : undefined;
   }
 
-  /** Nothing stays of a batch that was handed back, except an operation id and the totals of counters. */
+  /**
+   * Whether a record still has one of these events, which proves that the batch was accepted. System records and
+   * counters prove nothing, because an operation id and a counter's totals also remain after a refusal.
+   */
   #isHeld(dots: Clock): boolean {
     try {
       const held = this.#core.engine.walk(dots.clone(), SEARCHED_DOTS);
@@ -139,14 +169,17 @@ export class Outcomes {
     }
   }
 
-  /** Whether this member's clock may contain a refused write whose notice is not durable here. */
+  /** Whether this member's clock may contain a refused write whose notice is not yet on this leaf's disk. */
   awaitsRefusal(member: string): boolean {
     const { refusals, durable } = this.#parts;
     const peer = this.#core.clockOf(member);
     return !refusals.mark(member)(durable()) || (peer !== undefined && !refusals.unsettledAt(peer).isEmpty);
   }
 
-  /** The ids of the members that must answer before the next batch can be judged. */
+  /**
+   * The sorted ids of the members that hold up this leaf's writes. A connected member has postponed a batch, and cannot
+   * validate it until these members answer.
+   */
   get awaitedMembers(): string[] {
     const { memberLinks, holders } = this.#core;
     const awaited = [...memberLinks].flatMap(({ postponed, peer, deferred }) =>

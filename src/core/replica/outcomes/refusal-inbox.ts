@@ -1,9 +1,17 @@
 /**
- * Keeps a leaf's refused writes until the app dismisses them (stored-refusals.ts). It copies each notice in the commit
- * that joins it. So a member that sees the notice's dot in the leaf's clock may delete it (rules/notifying/notices.ts).
+ * Keeps a leaf's refused writes until the app dismisses them, so that the user's work is not lost. It also tracks which
+ * refusals each member has announced, for outcomes.ts.
  *
- * A batch that sets the same records as the previous refused one is *folded* into it, as if both had been accepted: the
- * later values replace the earlier ones, and additions to a counter are summed. Typing thus leaves one item.
+ * A member that refuses a batch sends the leaf a *notice*: a system record with the batch's values and the reason. This
+ * class copies each notice to local keys (stored-refusals.ts), in the same commit that joins it. So a member may delete
+ * a notice as soon as the leaf's clock has its dot (rules/notifying/notices.ts).
+ *
+ * If a user types into a field that a rule protects, each keystroke is refused. So a refused batch that writes the same
+ * records as the previous refused one is *folded* into it. The result is what the two would have written together:
+ * later values replace earlier ones, and additions to a counter are summed.
+ *
+ *     refused    title = 'T', edits + 1      then title = 'Te', edits + 1      then title = 'Tea', edits + 1
+ *     stored     title = 'Tea', edits + 3, with a `batchCount` of 3
  */
 import { toByteString } from '../../../../crdts/encoding/bytes.ts';
 import { Clock } from '../../../../crdts/causality/clock.ts';
@@ -39,9 +47,12 @@ import {
   UNLISTED,
 } from './stored-refusals.ts';
 
-/** Beyond this size, the oldest refusals are replaced by a summary. That is about 150,000 small records. */
+/**
+ * The limit on the stored refusals, which is enough for about 150,000 small records. Beyond it, the oldest ones are
+ * replaced by a summary that only says how much was refused.
+ */
 const BYTES_MAX = 32 * 2 ** 20;
-/** Refusals whose reason is kept for a quorum that asks later. */
+/** How many of the latest refusals have their reason kept in memory, for a write quorum that asks afterwards. */
 const CAUSES_MAX = 1_000;
 
 interface Cause {
@@ -53,12 +64,15 @@ export class RefusalInbox {
   readonly #core: Pick<Core, 'batch'>;
   readonly #engine: Engine;
   readonly #bytesMax: number;
-  /** By member: the dots that it has announced with `refusal`, also on earlier links. */
+  /** For each member: the dots of the notices that it has announced in `refusal` messages, also on earlier links. */
   readonly #announced = new Map<string, Clock>();
-  /** By a member's clock, which outlasts its link: the dots of its latest `unsettled`. */
+  /**
+   * The dots of each member's latest `unsettled` message. The key is the member's clock, because that outlasts its
+   * link, and the dots are needed for as long as the clock is used.
+   */
   readonly #unsettled = new WeakMap<PeerClock, Clock>();
   readonly #causes: { readonly dots: Clock; readonly cause: Cause }[] = [];
-  /** The batch that stores the latest refusal. */
+  /** The number of the commit that stores the latest refusal. */
   #storedCommit = 0;
 
   constructor(core: Pick<Core, 'batch' | 'engine'>, bytesMax = BYTES_MAX) {
@@ -67,22 +81,28 @@ export class RefusalInbox {
     this.#bytesMax = bytesMax;
   }
 
-  /** Copies the notices that an earlier release has stored. */
+  /**
+   * Call at the start. It copies the notices that are already among the records, where an earlier release left them.
+   */
   open(): void {
     try {
       this.#collect(Array.from(this.#engine.records(NOTICES, endOfPrefix(NOTICES)), ([path]) => path));
     } catch (error) {
-      // The repair fetches the record again, and it is copied then.
+      // The repair will fetch the corrupt record again, and `joined` copies the notice then.
       if (!isCorruptionError(error)) throw error;
     }
   }
 
-  /** For a new store that may get a used writer id: it has nothing that was refused before `time`. */
+  /**
+   * Call for a new store that may take over the writer id of an earlier one. Members refuse a leaf's edits of a
+   * document until it shows that it knows of its last refusal (rules/judging/document-barriers.ts). A new store holds
+   * none of the earlier store's refused edits, so it may claim to know of all refusals up to `time`.
+   */
   beginAt(time: number): void {
     this.#update((state) => (state.time = Math.max(state.time, time)));
   }
 
-  /** Call after records were joined. */
+  /** Call after received records were joined, and before the commit. It copies the notices among them. */
   joined(records: readonly SentRecord[]): void {
     this.#collect(records.filter(({ path }) => path.startsWith(NOTICES)).map(({ path }) => path));
   }
@@ -92,7 +112,8 @@ export class RefusalInbox {
     const known = refusedDotsOf(stateIn(this.#engine.store));
     const added = paths.toSorted().flatMap((path) => {
       const batch = refusedAt(this.#engine, path);
-      // Several members may refuse one batch.
+      // A notice is skipped while a part of it is missing. It is also skipped if its batch is known to be refused,
+      // because several members may each refuse the same batch.
       if (batch === null || known.contains(batch.dots)) return [];
       known.addAll(batch.dots);
       return { batch, isWhole: partsAt(path) !== null };
@@ -109,16 +130,24 @@ export class RefusalInbox {
     this.#storedCommit = this.#core.batch();
   }
 
-  /** Returns why one of these events was refused, if that was recently and in this run. */
+  /**
+   * Returns the key and the reason of the latest refusal among these events. They are only in memory, so the result is
+   * undefined after a restart, or after `CAUSES_MAX` later refusals.
+   */
   causeOf(dots: Clock): Cause | undefined {
     return this.#causes.findLast((each) => each.dots.overlaps(dots))?.cause;
   }
 
-  /** Removes the previous batch if this one continues it, and returns the two as one. */
+  /**
+   * If the previous refused batch wrote exactly the same records as `batch`, this deletes it and returns the two folded
+   * into one. Otherwise it returns `batch`. Edits of documents are never folded, because each has only a part of the
+   * work. Neither are batches with missing values.
+   */
   #folded(state: RefusalState, batch: RefusedBatch): RefusedBatch {
     const { records } = batch;
     if (records.some(({ type, isDropped }) => type === 'document' || isDropped)) return batch;
-    // A record has two events if its counter was reset before the addition. That does not continue earlier additions.
+    // If there are more events than records, the batch may have reset a counter before adding to it. Such an addition
+    // must not be summed with earlier ones.
     if (batch.dots.dotCount > records.length && records.some(({ type }) => type === 'counter')) return batch;
     const previous = new Map<string, StoredRefusal>();
     let last: StoredRefusal | undefined;
@@ -137,7 +166,7 @@ export class RefusalInbox {
     return { ...batch, batchCount: last.batchCount + batch.batchCount, records: records.map(sum) };
   }
 
-  /** Deletes the refusals with these ids, and stores `added`. An unknown id is ignored. */
+  /** Deletes the refusals with the ids in `removed`, and stores `added`. An unknown id is ignored. */
   change(removed: readonly string[], added: readonly StoredRefusal[]): void {
     this.#update((state) => {
       for (const id of removed) this.#delete(state, id);
@@ -157,7 +186,7 @@ export class RefusalInbox {
   #delete(state: RefusalState, id: string): void {
     const bytes = this.#engine.store.get(REFUSED + id);
     if (bytes === undefined) return;
-    // A state that was corrupt has not counted the earlier refusals.
+    // The count starts again at 0 after the state was corrupt, so it may not include this refusal.
     state.bytes = Math.max(0, state.bytes - bytes.length);
     this.#engine.store.delete(REFUSED + id);
   }
@@ -171,7 +200,10 @@ export class RefusalInbox {
     this.#engine.store.put(REFUSAL_STATE, encodeState(state));
   }
 
-  /** Frees a quarter of the limit, so that it rarely runs. The latest batch stays whole. */
+  /**
+   * Replaces the oldest refused batches with one summary. It frees a quarter of the limit, because it reads all
+   * refusals and so should be needed rarely. The latest batch is always kept whole.
+   */
   #trim(state: RefusalState): void {
     const batches = new Map<string, StoredRefusal[]>();
     for (const each of refusalsIn(this.#engine.store)) addToGroup(batches, batchOf(each.id), each);
@@ -179,7 +211,8 @@ export class RefusalInbox {
     const dropped: RefusedBatch[] = [];
     for (const records of [...batches.values()].slice(0, -1)) {
       if (state.bytes <= 0.75 * this.#bytesMax) break;
-      // A note without its items would say that the app has dismissed them (src/app/collections/orphans/orphans.ts).
+      // Local state that belongs to the batch is deleted with it. If that state stayed without the batch's records, it
+      // would mean that the app has dismissed them (src/app/collections/orphans/orphans.ts).
       const notes = UNLISTED + batchOf((records[0] as StoredRefusal).id);
       for (const { id } of [...records, ...refusalsIn(this.#engine.store, notes, `${notes}~`)]) this.#delete(state, id);
       dropped.push({ ...(records[0] as StoredRefusal), dots, records });
@@ -189,10 +222,14 @@ export class RefusalInbox {
 
   // ---------------------------------------------------------------- announced refusals
 
-  /** Call when the link's member has announced a refusal, or when this leaf has all that the member has. */
+  /**
+   * Updates the notices that the link's member has announced. Call it after each `refusal` message. Call it with
+   * `isCaughtUp` when the leaf has received all that the member has.
+   */
   check({ info, refusalDots }: Link, isCaughtUp = false): void {
     const node = info?.node ?? '';
-    // A member that was restored from a backup may have lost what it announced on an earlier link.
+    // The leaf now stops waiting for notices that were announced on earlier links. If it still lacks one, the member
+    // has lost it, as in a restore from a backup, and it would never arrive.
     if (isCaughtUp) this.#announced.delete(node);
     if (refusalDots === null) return;
     const dots = refusalDots.clone();
@@ -201,7 +238,10 @@ export class RefusalInbox {
     this.#announced.set(node, dots);
   }
 
-  /** Returns a test of whether all that this member has announced so far is stored. Batches up to `durable` are on disk. */
+  /**
+   * Returns a function that tells whether the notices that this member has announced up to now are on the leaf's disk.
+   * Later announcements do not delay it. Its argument is the number of the last commit that is durable.
+   */
   mark(member: string): (durable: number) => boolean {
     const dots = this.#announced.get(member);
     let batch: number | undefined;
@@ -211,21 +251,30 @@ export class RefusalInbox {
       ((isHere(dots) || isHere(this.#announced.get(member))) && durable >= (batch ??= this.#storedCommit));
   }
 
-  /** Handles the message `unsettled` (rules/notifying/unsettled.ts). */
+  /**
+   * Handles the message `unsettled`, which replaces the member's previous one. It lists additions of this leaf to
+   * counters that are in the member's clock, but that another member may have refused (rules/notifying/unsettled.ts).
+   */
   unsettled({ peer }: Link, dots: Clock): void {
     this.#unsettled.set(peer, dots);
   }
 
-  /** Returns the events in this member's clock about which it still expects a notice. */
+  /** Returns the leaf's events that are in this member's clock, but about which a notice may still be on its way. */
   unsettledAt(peer: PeerClock): Clock {
     return this.#unsettled.get(peer) ?? new Clock();
   }
 }
 
-/** A delete does not continue a write. */
+/**
+ * Two refused records can be folded if this is equal. It tells a write from a delete, so that neither replaces the
+ * other.
+ */
 const placeOf = ({ key, fields, type, element, value }: RefusedRecord): string =>
   JSON.stringify([key, fields, type, toByteString(element), value.length > 0]);
 
+/**
+ * Adds the batch's dots and timestamp to the state. Consecutive dots extend the last range, so typing takes only one.
+ */
 function addRefusedDots(state: RefusalState, { dots, records }: RefusedBatch): void {
   state.time = Math.max(state.time, timeOf((records[0] as RefusedRecord).id));
   dots.forEach((actor, from, to) => {

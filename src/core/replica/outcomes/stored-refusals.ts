@@ -1,12 +1,17 @@
 /**
- * The keys under which a leaf keeps its refused writes. refusal-inbox.ts writes them, and every tab reads them.
+ * Defines the keys and the encoding with which a leaf stores its refused writes. The keys are local, and are never
+ * replicated. refusal-inbox.ts writes the refusals, and in a browser every tab reads them.
  *
- *     h r <id>    one refused record, with the verdict on its batch
- *     h r ~<id>   an item of the leaf's local state, in the same format (src/api/store/space/local-state.ts)
- *     h s         the `RefusalState`
- *     h s w       the latest events that were withheld for good (withholding.ts)
+ *     h r <id>     one record of a refused batch, with the reason and the other facts about that batch
+ *     h r ~<id>    an item of the leaf's local state, in the same format (src/api/store/space/local-state.ts)
+ *     h s          the `RefusalState`
+ *     h s w        the dots of the latest *withheld* events, blocked for good by a lost permission (withholding.ts)
  *
- * All have a checksum. A corrupt record is listed as one whose content is missing, and a corrupt state starts anew.
+ * An id consists of the timestamp and the dot of the refused event (src/core/cluster/notices.ts). So the keys sort in
+ * the order of writing, and the records of one batch are adjacent.
+ *
+ * Each value has a checksum. A corrupt record is listed as a refusal whose content is missing, so that the user still
+ * learns of the loss. A corrupt state is read as an empty one.
  */
 import { Reader, Writer } from '../../../../crdts/encoding/bytes.ts';
 import { Clock } from '../../../../crdts/causality/clock.ts';
@@ -26,34 +31,47 @@ import { readChecksummed, withChecksum } from '../../sync/checksummed.ts';
 export const REFUSED: Key = 'h\0\0r';
 export const REFUSAL_STATE: Key = 'h\0\0s';
 const WITHHELD_RUNS: Key = 'h\0\0sw';
-/** Runs of refused dots, and of withheld ones. It exceeds the notices in transit, so none of those is copied twice. */
+/**
+ * How many ranges of refused dots are kept, and how many of withheld dots. The refused dots also tell which notices
+ * were copied already. This number exceeds the notices that can be on their way, so that none of those is copied twice.
+ */
 export const RUNS_MAX = 2_000;
-/** An id that starts with this is not listed, by any release. */
+/** The prefix of the ids of local state. No release lists such an id among the refused writes. */
 export const UNLISTED = '~';
 
-/** A record with this reason has no change of its own. It stands for the stored document (src/app/collections/orphans/orphan-documents.ts). */
+/**
+ * The reason of an item that stands for a whole stored document, and has no change of its own
+ * (src/app/collections/orphans/orphan-documents.ts).
+ */
 export const ORPHAN_DOCUMENT_REASON = 'What the document belongs to was deleted, or was never saved.';
+/** The reason of an edit that was lost to a concurrent delete of its row (lost-edits.ts). */
 export const ROW_DELETED = 'The row was deleted.';
-/** It follows the name of the collection. */
+/** The end of the reason for a write to a row that does not exist. The name of the collection comes before it. */
 export const NO_ROW_REASON = 'has no such row. It may have been deleted, or its insert may have been refused.';
 
 export interface StoredRefusal extends RefusedRecord, BatchRefusal {}
 
 /**
- * True if a write was not saved because its row is gone. Members, rules and leader tabs of 0.5.0 or earlier give only the reason.
- * Leaves of those releases search it too, so these two texts must not change.
+ * Whether a write was not saved because its row is gone. Members, rules and leader tabs of 0.5.0 or earlier do not set
+ * the flag `lacksRow`, so without it the reason is searched for the two texts above. Leaves of those releases search
+ * for the same texts, so the texts must not change.
  */
 export const lacksRow = ({ lacksRow: isStated, reason }: Pick<BatchRefusal, 'lacksRow' | 'reason'>): boolean =>
   isStated ?? (reason === ROW_DELETED || reason.includes(NO_ROW_REASON));
 
 export interface RefusalState {
-  /** Counts the changes to the stored refusals. */
+  /**
+   * Grows with each change to the stored refusals or the withheld dots, so that readers know when to read them again.
+   */
   version: number;
-  /** The size of the stored refusals. */
+  /** The total size of the stored refusals, in bytes. */
   bytes: number;
-  /** The timestamp of the latest refused batch. See rules/judging/document-barriers.ts. */
+  /**
+   * The timestamp of the latest refused batch. The leaf's edits of documents carry it, to show a member that they were
+   * made after the leaf had learned of that refusal (rules/judging/document-barriers.ts).
+   */
   time: number;
-  /** The latest refused dots, oldest first. Dismissing does not remove them. */
+  /** The ranges of the latest refused dots, oldest first. They stay when the app dismisses the refused writes. */
   readonly runs: DotRun[];
 }
 
@@ -63,7 +81,7 @@ interface DotRun {
   to: number;
 }
 
-/** A batch of one record, without content. */
+/** A template for a stored item: a batch of one record that has no key, value or reason. */
 export const BLANK: Omit<StoredRefusal, 'id'> = {
   ...{ key: '', fields: [], type: 'register', slot: '', element: NO_BYTES, value: NO_BYTES, isDropped: true },
   ...{ reason: '', atMs: 0, batchSize: 1, batchCount: 1, missingCount: 0 },
@@ -78,7 +96,10 @@ export function encodeRefusal(batchRefusal: BatchRefusal, record: RefusedRecord)
   return withChecksum(writer.finish());
 }
 
-/** Yields the refusals whose ids are at least `start` and less than `end`. The order of ids is that of writing. */
+/**
+ * Yields the refusals whose ids are at least `start` and less than `end`, oldest first unless `reverse` is set. By
+ * default, that is all refused writes and no local state.
+ */
 export function* refusalsIn(
   store: OrderedStore,
   start = '',
@@ -107,7 +128,7 @@ function readRuns(reader: Reader): DotRun[] {
 export const withheldRunsIn = (store: OrderedStore): DotRun[] =>
   readChecksummed(store.get(WITHHELD_RUNS), readRuns) ?? [];
 
-/** Stores that these events are withheld for good. */
+/** Adds these events to the stored dots that are withheld for good. Adding an event twice is safe. */
 export function noteWithheld(store: OrderedStore, dots: Clock): void {
   const runs = withheldRunsIn(store);
   const added = dots.minus(refusedDotsOf({ runs }));
@@ -118,7 +139,10 @@ export function noteWithheld(store: OrderedStore, dots: Clock): void {
   store.put(REFUSAL_STATE, encodeState({ ...state, version: state.version + 1 }));
 }
 
-/** Returns a number that changes with the stored refusals. It is polled, so it reads only the first bytes. */
+/**
+ * Returns the `version` of the state: 0 if none is stored, and -1 if it cannot be read. Callers poll it, so it decodes
+ * only the first bytes and does not verify the checksum.
+ */
 export function versionIn(store: OrderedStore): number {
   const stored = store.get(REFUSAL_STATE);
   if (stored === undefined) return 0;

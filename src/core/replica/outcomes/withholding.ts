@@ -1,19 +1,35 @@
 /**
- * Handles a leaf's writes that its token has stopped allowing. They are *withheld*: taken out of the records and kept
- * under keys of their own, for the app (src/app/accounts/withheld.ts).
+ * Handles the unsent writes that a leaf may no longer send, because its token has lost a permission. These writes are
+ * *withheld*: the leaf takes them out of its records, and keeps them under local keys for the app to show
+ * (src/app/accounts/withheld.ts).
  *
- * Their dots are in the causal context of the allowed records, and would stay there on every replica. So the leaf must
- * complete them, as events that changed nothing (the *write-off*). But it cannot tell which of them reached a member
- * before the link broke, and a member must not complete a dot that another member holds.
+ * That leaves a hole in the leaf's sequence of dots. Suppose that Ann's leaf writes twice, and then loses the
+ * permission for the keys under team/:
  *
- *     a right is lost ─▶ the leaf's dots so far are the *debt*; it disowns their actors and takes a new one
- *                     ─▶ allowed records sync meanwhile, like those of other writers
- *                     ─▶ a member has caught up with all others since the loss: it *vouches* (vouching.ts)
- *                     ─▶ reconnect, so that its clock is current; the withheld writes that it has are forgotten
- *                     ─▶ write-off: the debt is completed on that link alone ─▶ the actors are disowned for good
+ *     team/plan = 'Ship it' (dot a7)      withheld
+ *     ann/todo = 'Tea' (dot a8)           still allowed
  *
- * ⚑ write-off: only a member that vouches completes the debt. It has each of the leaf's events that any member has.
- * While a member is down, none vouches. In a recovery window, neither does one that lacks a saved event of the debt.
+ * Members get a8 but not a7. So their clocks keep a gap, and a7 stays in the causal context of Ann's records, on every
+ * replica and forever. To close the gap, the leaf must *discard* a7: it has a member add a7 to its clock as an event
+ * that changed nothing. But the leaf cannot tell whether a7 reached some member B just before a link broke. If B has
+ * the value, and member A adds only the dot, then A and B differ with equal clocks, and anti-entropy sees nothing to
+ * send.
+ *
+ * So the leaf takes these steps:
+ *
+ * 1. It stores the dots of all its events so far as its *unconfirmed writes*. It *disowns* their actors, which means
+ *    that it treats them like another node's, and writes under a new actor. Allowed records such as ann/todo keep
+ *    syncing.
+ * 2. It asks its members to *confirm* that they have every event of this leaf that any member has. A member does so
+ *    once it has caught up with all other members since the loss (vouching.ts).
+ * 3. It reconnects, to get that member's current clock. Withheld writes in that clock were delivered after all, so the
+ *    leaf stops listing them. The others are withheld for good.
+ * 4. It treats the old actors as its own again, and sends on that link alone, until the member's clock has all the
+ *    unconfirmed writes. That discards a7. The actors are then disowned for good.
+ *
+ * ⚑ write-off: the leaf discards events only on a member that has confirmed. No member confirms while another is down.
+ * During a recovery window after a restore, a member also does not confirm while it lacks one of the leaf's events that
+ * had been saved, because another device may still return it.
  */
 import { fromByteString, Reader, Writer } from '../../../../crdts/encoding/bytes.ts';
 import { Clock, dotsOf } from '../../../../crdts/causality/clock.ts';
@@ -32,40 +48,49 @@ import { noteWithheld } from './stored-refusals.ts';
 import { isOfSeed } from '../../../../crdts/rows/seed-marker.ts';
 import { isTransferPath } from '../../../../crdts/stocks/stock-path.ts';
 
-/** Followed by a dot. The value is a state byte, the path, and a row with that dot's entry. */
+/**
+ * The prefix of the keys of withheld writes. A dot follows it. The value has a state byte (one of the four below), the
+ * path, and a stored record with that dot's entry.
+ */
 export const WITHHELD = 'h\0\0w';
 export const WITHHELD_END = 'h\0\0x';
-/** The key of the latest withheld write. It outlives a dismissal, so that an open document cannot miss the loss. */
+/**
+ * Its value is the key of the latest withheld write. It stays when the app dismisses that write, so that an open
+ * document still notices that something was withheld.
+ */
 export const LAST_WITHHELD = 'h\0\0x';
+/** Its value is two clocks: the unconfirmed writes, and those of them that had been saved before the loss. */
 export const DEBT = 'h\0\0d';
 
-/** No member has been asked. Most of these writes were sent long ago. */
+/** The write was not compared with any member's clock yet. Most writes in this state were in fact sent long ago. */
 export const UNCHECKED = 0;
-/** One member lacks the write. Another may have it. */
+/** One member is known to lack the write, but another may have it. */
 export const LACKING = 1;
-/** No member has the write. */
+/** No member has the write, so it is withheld for good. */
 export const FINAL = 2;
 /**
- * A member has the write, and only this byte is kept until the write-off. Otherwise the leaf would fetch the write from
- * that member, and withhold it again each time it meets one that lacks it.
+ * A member has the write, so it is not listed, and only this byte is stored until step 4. The key cannot be deleted
+ * yet. The leaf may fetch the write back from that member, and would withhold it again whenever it meets a member that
+ * lacks it.
  */
 export const DELIVERED = 3;
 
-/** The least time between two requests to vouch. */
+/** The shortest time between two requests for a confirmation. */
 const ASK_MS = 100;
-/** The same while the member waits for other devices to return saved events, which can take days. */
+/** Replaces `ASK_MS` while the member waits for other devices to return saved events, which can take days. */
 const WINDOW_ASK_MS = 2_000;
 
 export class Withholding {
   readonly #core: Core;
   readonly #history: History | null;
   readonly #reconnect: () => void;
+  /** The unconfirmed writes: the leaf's events up to its last loss of a permission. It is empty again after step 4. */
   #debt: Clock;
-  /** The part of the debt that was saved before the loss, so that other devices may have it. It is stored after the debt. */
+  /** The unconfirmed writes that members had saved before the loss. Other devices may therefore have them. */
   readonly #saved: Clock;
-  /** The members that have vouched since the last loss. */
+  /** The ids of the members that have confirmed since the last loss of a permission. */
   readonly #vouched = new Set<string | undefined>();
-  /** The link on which the write-off runs. */
+  /** The link on which the leaf is discarding its withheld events (step 4), if any. */
   #settling: Link | undefined;
   #askMs = 0;
 
@@ -79,14 +104,18 @@ export class Withholding {
     this.#saved = reader?.done === false ? Clock.read(reader) : this.#debt.clone();
   }
 
-  /** The dots among these that this leaf wrote and that are not known to be settled. */
+  /** Returns those of `dots` that belong to an actor that the leaf still owns, or to the unconfirmed writes. */
   #ownAmong(dots: Clock): Clock {
     const own = dots.intersect(this.#debt);
     dots.forEach((actor, from, to) => this.#core.identity.isOwn(actor) && own.add(actor, from, to));
     return own;
   }
 
-  /** Withholds this leaf's writes among `dots` that `isAllowed` refuses. Returns their paths, which the caller empties. */
+  /**
+   * Withholds this leaf's writes among `dots` at the paths that `isAllowed` rejects, and stores them with the given
+   * state. Returns their paths, whose records the caller must empty. A transfer between the shares of a stock is not
+   * stored for the app, but its path is returned too.
+   */
   withhold(dots: Clock, isAllowed: (path: Path) => boolean, state: number): Path[] {
     const { engine } = this.#core;
     return engine
@@ -96,7 +125,7 @@ export class Withholding {
       .map(({ path }) => path);
   }
 
-  /** Adds the leaf's events so far to the debt. The caller must then disown their actors. */
+  /** Step 1: adds the leaf's events so far to the unconfirmed writes. The caller must then disown their actors. */
   addDebt(): void {
     const { engine } = this.#core;
     const writer = new Writer();
@@ -109,7 +138,10 @@ export class Withholding {
     this.#vouched.clear();
   }
 
-  /** Forgets the withheld writes that this member has. The others get this state. */
+  /**
+   * Compares the withheld writes with this member's clock. Those that the member has are no longer listed, and the
+   * others get the given state. Writes that are already `FINAL` do not change.
+   */
   check(link: Link, state: number): void {
     const { store } = this.#core.engine;
     for (const [key, value] of [...store.range(WITHHELD, WITHHELD_END)]) {
@@ -122,7 +154,10 @@ export class Withholding {
     }
   }
 
-  /** Call with events that no member has. Those of which nothing is left to send get the outcome `withheld`. */
+  /**
+   * Call with events that no member has. They get the outcome `withheld` (outcomes.ts), except those that the leaf can
+   * still send because they are in a record or in its history.
+   */
   giveUp(unsent: Clock): void {
     const { engine } = this.#core;
     const lost = this.#ownAmong(unsent);
@@ -132,12 +167,19 @@ export class Withholding {
     noteWithheld(engine.store, lost);
   }
 
-  /** Whether sending waits. A link's rounds never return to dots that they have passed as another writer's. */
+  /**
+   * Whether the leaf must send nothing on this link for now. During step 4, all other links wait. Before it, a link to
+   * a member that has confirmed waits for step 4 to begin. Its anti-entropy rounds would otherwise pass over the
+   * unconfirmed writes as another writer's, and the rounds of a link never return to such dots.
+   */
   isSendPostponed(link: Link): boolean {
     return this.#settling === undefined ? this.#vouched.has(link.info?.node) : link !== this.#settling;
   }
 
-  /** Continues the write-off. Call it for each link to a member whose data has arrived. */
+  /**
+   * Takes the next step on this link: it finishes step 4, starts step 4, or asks for a confirmation. Call it for each
+   * link to a member whose data the leaf has caught up with.
+   */
   advance(link: Link, nowMs: number): void {
     const { engine, identity } = this.#core;
     const debt = this.#debt;
@@ -158,7 +200,7 @@ export class Withholding {
     } else if (nowMs >= this.#askMs) {
       const dots = this.#nodeRecord();
       if (!link.peer.hasAll(dots)) return;
-      // Another device may have returned a withheld write meanwhile.
+      // During a recovery window, another device may have returned a withheld write to the member in the meantime.
       if (link.window !== null) this.check(link, LACKING);
       this.#askMs = nowMs + (link.window !== null && !link.peer.hasAll(this.#saved) ? WINDOW_ASK_MS : ASK_MS);
       dots.addAll(this.#saved);
@@ -166,43 +208,58 @@ export class Withholding {
     }
   }
 
-  /** The node record is rewritten at every loss, so it is later than the whole debt. */
+  /**
+   * Returns the dots of the leaf's node record, by which it asks for a confirmation. The leaf rewrites that record at
+   * every loss of a permission, so these dots are later than all unconfirmed writes.
+   */
   #nodeRecord(): Clock {
     const dots = new Clock();
     for (const { actor, n } of this.#core.engine.read(pathOfNode(this.#core.identity.node)).entries) dots.add(actor, n);
     return dots;
   }
 
-  /** Handles a member's `stable` message. One about the node record means that the member vouches. */
+  /**
+   * Handles a member's `stable` message. If it covers the leaf's node record, the member has confirmed, and the leaf
+   * reconnects (step 3).
+   */
   stable(link: Link, dots: Clock): void {
     if (this.#debt.isEmpty || this.#vouched.has(link.info?.node) || !dots.contains(this.#nodeRecord())) return;
     this.#vouched.add(link.info?.node);
     this.#reconnect();
   }
 
+  /**
+   * Call when a link has closed. If step 4 was under way on it, the old actors are disowned again until the next
+   * attempt.
+   */
   closed(link: Link): void {
     if (link === this.#settling) this.#settling = this.#core.identity.reclaimed = undefined;
   }
 }
 
-/** Returns false if the write was withheld before, and has come back from a member that had it. */
+/**
+ * Stores a write as withheld, and returns whether it did. It returns false if the write was withheld before, and has
+ * come back from a member that had it. It also does for a tombstone that is not listed by itself.
+ */
 function keep(engine: Engine, dot: HeldDot, state: number): boolean {
   const key = WITHHELD + keyOfDot(dot.actor, dot.n);
   const entry = engine.storedEntry(dot.path, dot);
   if (!entry || engine.store.get(key) !== undefined) return false;
-  // The tombstone before a restored value is no delete (crdts/records/origin.ts). Of a delete's several, the last is listed.
+  // An undo writes a tombstone before each value that it restores (crdts/records/origin.ts), and that is not a delete
+  // by the user. A real delete may write several tombstones in one record, and only the last of them is listed.
   const next = entry.kind === 'ghost' && engine.storedEntry(dot.path, { actor: dot.actor, n: dot.n + 1 });
   if (next && (!isEntered(next) || next.kind === 'ghost')) return false;
-  // An insert's default is nobody's work, so it is not listed. One that an undo has restored follows a tombstone.
+  // A default value of an insert is not the user's work, so it is stored as `DELIVERED`, which is not listed. A default
+  // that an undo has restored is listed. It is recognised by the tombstone just before it.
   const isDefault = rankOf(entry.time) === DEFAULT && !engine.storedEntry(dot.path, { actor: dot.actor, n: dot.n - 1 });
-  // A seed is nobody's work either.
+  // The initial rows that the app has seeded are not the user's work either.
   const records = { entries: (path: Path): readonly Entry[] => engine.storedRecord(path)?.entries ?? [] };
   if (isDefault || isOfSeed(records, dot.path, entry)) engine.store.put(key, Uint8Array.of(DELIVERED));
   else putWithheld(engine.store, dot.path, entry, state);
   return true;
 }
 
-/** Lists a write as withheld. */
+/** Stores a write with its value and the given state, so that the app can list it as withheld. */
 export function putWithheld(store: OrderedStore, path: Path, entry: Entry, state: number): void {
   const key = WITHHELD + keyOfDot(entry.actor, entry.n);
   const writer = new Writer();

@@ -63,7 +63,8 @@ export class Backoff {
 
   /**
    * Guesses whether the member is waiting for another member, because a member of 0.2.0 does not send `postponed`. A
-   * member with rules waits while it lacks events of other writers that this leaf has, and that another member may have.
+   * member with rules waits while it lacks events of other writers that this leaf has, and that another member may
+   * have.
    */
   #mayAwaitMember(): boolean {
     const { holders, memberLinks } = this.#core;

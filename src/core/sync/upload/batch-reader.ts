@@ -1,17 +1,29 @@
 /**
- * Reads a leaf's unsent batches for one `upload` message, each with its records as the batch left them.
+ * Rebuilds a leaf's unsent batches for one `upload` message (upload.ts), each with its records as the batch left them.
+ * Events that are still in a record come from the store, and overwritten ones come from the history (history.ts).
  *
- * The leaf does not store its clock of that time. A record's coverage is instead the present clock without the leaf's
- * later events, and the record lists as omitted every other dot that must stay:
+ * The hard part is the causal context. A join removes each dot that the sender has seen but does not list in its
+ * record. So a batch should travel with the clock that the leaf had when it wrote the batch, but the leaf does not
+ * store its old clocks. The member uses the leaf's present clock instead, without the leaf's own later events. That
+ * clock is too large, because it has the events of other writers that arrived after the batch. To protect those, the
+ * record lists them as *omitted*: a dot without a payload, which the member neither adds nor removes.
  *
- *     written: title = "A" (dot 1), then z arrives from a member, then title = "B" (dot 2), which replaces 1 and z
- *     sent:    { 1: "A", z omitted }, then { 2: "B" }
+ *     1. The leaf writes title = 'A' (dot a1).
+ *     2. It receives another user's concurrent title = 'Z' (dot z5).
+ *     3. It writes title = 'B' (dot a2), which replaces a1 and z5.
  *
- * ⚑ upload-spared: so a batch removes nothing that only a later batch had seen. That one may be refused, or never arrive.
- * ⚑ upload-forwards: another node's event is forwarded only if the record shows all that the event has replaced.
+ *     first batch     { a1: 'A', z5 omitted }      the member keeps 'Z' beside 'A'
+ *     second batch    { a2: 'B' }                  the member removes both
  *
- * For a member with rules, an event that the history has dropped counts as an event without effect in a neighbouring
- * batch. No member has it, and the event that replaced it covers all that it had replaced.
+ * ⚑ upload-spared: a batch removes no dot that only a later batch has replaced, such as z5. The later batch may be
+ * refused or may never arrive, and 'Z' must then survive. The history calls these dots *spared*.
+ *
+ * ⚑ upload-forwards: a record may also *forward* another writer's event that the member lacks, but only if it lists
+ * nothing that this event may have replaced. The member could then keep an old value beside the event that replaced it.
+ *
+ * If the history has overflowed, it has *dropped* some overwritten events. For a member with rules, such an event is
+ * sent as part of a neighbouring batch, where it has a dot but no effect. That is safe if no member has the event,
+ * because the event that overwrote it also removes everything that it had replaced.
  */
 import { Clock, dotsOf } from '../../../../crdts/causality/clock.ts';
 import type { Dot } from '../../../../crdts/causality/dot.ts';
@@ -27,49 +39,63 @@ import { isBelow } from '../tombstones/watermarks.ts';
 import type { Batch } from './format.ts';
 import { type History, type Replaced, WITHHELD_PATH } from './history.ts';
 
-/** Events read for one message, unless a single batch has more: about 20 ms. */
+/**
+ * The number of events after which a message ends. Reading them takes about 20 ms. A batch is always read to its end.
+ */
 const EVENTS_MAX = 4_096;
-/** No batch has more events in a row, so one ends after this many dropped ones. */
+/** A batch ends after this many consecutive dropped events. No real batch has that many, so none is cut in two. */
 const DROPPED_MAX = 20_000;
-/** Dots read from the index at a time. */
+/** How many dots one lookup in the dot index reads. Batches are read in order, so the next dots are needed soon. */
 const READ_AHEAD_DOTS = 128;
-/** Added to the path and payload of an event, as in `sizeOf`. */
+/** The estimated size of an event beyond its path and payload, as in `sizeOf`. */
 const EVENT_BYTES = 32;
 
 interface Event {
   readonly path: Path;
-  /** The payload of a replaced event is not read yet. */
+  /** If the event was overwritten, its body may still be a difference. `History.entryOf` returns the payload. */
   readonly entry: Entry;
+  /** What the history has about the event if it was overwritten, or null if it is still in its record. */
   readonly replaced: Replaced | null;
 }
 
-/** What an upload asks of the features that give records a meaning of their own. The leaf's role passes in the answers. */
+/**
+ * The questions that an upload has for features such as stocks, which give some records a meaning of their own. The
+ * leaf's role passes in the answers, so that this folder imports no feature.
+ */
 export interface UploadFeatures {
-  /** Whether a member judges a batch with this record even without rules. Such a batch is not merged with others. */
+  /** Whether a member validates writes to this path even without rules. A batch with such a write is never merged. */
   isAlwaysJudged(path: Path): boolean;
-  /** Yields the other records that a member needs in order to allow a batch with these. Throws `RecordDamaged`. */
+  /**
+   * Yields the paths of other records that a member needs before it can accept writes to the `written` paths. They are
+   * sent with the batch. For a take from a stock, these are the records that gave the leaf its share. Throws
+   * `RecordDamaged`.
+   */
   reliedOnBy(written: Iterable<Path>): Iterable<Path>;
 }
 
+/** A reader caches records and payloads, so it must be used for only one message, within one synchronous step. */
 export class BatchReader {
-  /** The first event that is not part of a returned batch, or the position after the last. */
+  /** Where reading continues: the first event after the batches returned so far, or the end of the leaf's events. */
   position: Dot;
-  /** The dropped events in the returned batches. */
+  /** The events that the history has dropped, and that this reader has passed over as having no effect. */
   readonly dropped = new Clock();
+  /** Whether a dropped event may be passed over. Otherwise it is a gap, at which reading stops. */
   readonly #passesDropped: boolean;
-  /** The leaf's events from `position` on. */
+  /** The leaf's own events after the batch that is being built. That batch had not seen them. */
   readonly #later: Clock;
   readonly #core: Core;
   readonly #link: Link;
   readonly #outbox: Outbox;
   readonly #history: History;
   readonly #features: UploadFeatures;
-  /** The dots that were looked up in the dot index, and the paths of those that are held. */
+  /** The dots that were looked up in the dot index. `#paths` has the path of each that is still in a record. */
   readonly #indexed = new Clock();
   readonly #paths = new Map<string, Path>();
   readonly #stored = new Map<Path, StoredRecord>();
   readonly #payloads = new Map<string, Uint8Array>();
-  /** The answers of `#isOvertaken`. Null if the peer has none of the later events, as is usual. */
+  /**
+   * Caches the results of `#isOvertaken`. It is null in the usual case that the member has none of the later events.
+   */
   readonly #overtaken: Map<string, boolean> | null;
   #eventCount = 0;
 
@@ -82,19 +108,24 @@ export class BatchReader {
     this.position = position;
     this.#later = history.runs.allFrom(position);
     const { overflowed } = history;
-    // Only a round delivers a delete whose tombstone is pruned.
+    // At or below a GC watermark, a missing event may be a delete whose tombstone was pruned. That event does have an
+    // effect, and only an anti-entropy round can deliver it.
     this.#passesDropped =
       link.info?.appliesRules === true && !isBelow(overflowed.intersect(this.#later), core.engine.watermarks);
     this.#overtaken = link.peer.behind.contains(this.#later) ? null : new Map();
   }
 
+  /** Whether enough events were read for one message. */
   get isSpent(): boolean {
     return this.#eventCount >= EVENTS_MAX;
   }
 
   /**
-   * Returns the next batch that the peer lacks. With `mergedBytes`, successive batches of about that size become one, and
-   * what they overwrite is left out. Returns 'gap' if the history lacks an event of the batch. Throws `RecordDamaged`.
+   * Returns the next batch that the member lacks and that is not in flight. Returns 'end' if there is none, and 'gap'
+   * if the leaf no longer has one of the batch's events. Throws `RecordDamaged`.
+   *
+   * If `mergedBytes` is above 0, successive batches are merged into one of about that size. Values that are overwritten
+   * within the merged batch are left out.
    */
   next(mergedBytes: number): Batch | 'end' | 'gap' {
     const first = this.#firstLacking();
@@ -136,7 +167,7 @@ export class BatchReader {
     return events.some(({ path }) => this.#features.isAlwaysJudged(path));
   }
 
-  /** Returns the record, if it has events that the peer lacks and that may be forwarded. */
+  /** Returns the record at `path` if it can forward an event that the member lacks, and otherwise null. */
   #lackingAt(path: Path): SentRecord | null {
     const { entries } = this.#core.engine.read(path);
     if (entries.every(({ actor, n }) => this.#link.peer.has(actor, n))) return null;
@@ -148,20 +179,22 @@ export class BatchReader {
     return !this.#link.peer.has(actor, n) && !this.#outbox.dots.has(actor, n);
   }
 
+  /** False if the event is *withheld*: the leaf has lost the permission to write to its path. */
   #maySend({ path }: Event): boolean {
     return path !== WITHHELD_PATH && this.#link.wants(path);
   }
 
   /**
-   * Whether the peer already has an event that replaced this one, directly or not. If it has refused that event, it has
-   * kept no causal context, and would take this one for live.
+   * Whether the member has, or is about to get, an event that overwrote this one, directly or through a chain of
+   * overwrites. This event must then not be sent. If the member has refused the later event, it has stored no causal
+   * context for it, and would take this older value for a live one.
    */
   #isOvertaken({ replaced }: Event): boolean {
     const known = this.#overtaken;
     if (known === null) return false;
     const chain: string[] = [];
     let answer: boolean | undefined;
-    // A withheld event ends the chain.
+    // The history stores a withheld event as replaced by itself, so the chain must end there.
     for (let event = replaced; event !== null && event.path !== WITHHELD_PATH && answer === undefined; ) {
       const { entry, by } = event;
       chain.push(entry.actor + entry.n);
@@ -182,7 +215,11 @@ export class BatchReader {
     return null;
   }
 
-  /** Returns the events of the batch that starts here. Returns null at a gap, also one that the batch may end with. */
+  /**
+   * Returns the events of the batch that starts at this dot. The bounds of most batches are not stored, so a batch is
+   * taken to end where the timestamp changes. Returns null at a gap. That includes a gap right after the last event
+   * found, because the missing event may belong to this batch.
+   */
   #eventsFrom({ actor, n: first }: Dot): Event[] | null {
     const events: Event[] = [];
     const { dependencies } = this.#history;
@@ -198,7 +235,8 @@ export class BatchReader {
         this.dropped.add(actor, n);
         continue;
       }
-      // The peer may have the start of the batch, so that the rest begins with a default.
+      // Defaults and restored values do not carry their batch's timestamp (crdts/records/origin.ts). If the member has
+      // the start of the batch, the rest may begin with such a value, so `batchTimeAt` looks back for the timestamp.
       if (events.length === 0)
         time = batchTimeAt(n, (at) => (at === n ? event : this.#eventAt({ actor, n: at }))?.entry);
       else if (isEntered(event.entry) && event.entry.time !== time) break;
@@ -208,7 +246,10 @@ export class BatchReader {
     return events;
   }
 
-  /** An actor's first event is its node record, without which a member takes no other. */
+  /**
+   * Whether this missing event may be sent as one without effect. An actor's event 1 never may: it writes the node
+   * record that makes the actor this leaf's, and a member takes no other event of the actor without it.
+   */
   #mayPass(dot: Dot): boolean {
     return dot.n > 1 && this.#passesDropped && !this.#history.mayBeSent(dot);
   }
@@ -225,7 +266,10 @@ export class BatchReader {
     return entry === undefined ? null : { path, entry, replaced: null };
   }
 
-  /** Returns undefined if the dot is not held. Reads the dot index ahead, in the caller's direction. */
+  /**
+   * Returns the path of the record that has this dot, or undefined if none has it. It reads a range of the dot index at
+   * once, backwards if the caller is moving backwards.
+   */
   #pathOf({ actor, n }: Dot): Path | undefined {
     if (!this.#indexed.has(actor, n)) {
       const range = new Clock();
@@ -243,7 +287,10 @@ export class BatchReader {
     return stored;
   }
 
-  /** Appends the following batches to `events`, while the records that remain fit `bytesMax`. */
+  /**
+   * Appends the following batches to `events`, as long as the merged records fit into `bytesMax`. Only the last write
+   * to each path counts towards that size. It stops before a batch that the member may have to refuse by itself.
+   */
   #merge(events: Event[], bytesMax: number): void {
     const sizes = new Map<Path, number>();
     let bytes = 0;
@@ -255,7 +302,8 @@ export class BatchReader {
       }
     };
     count(events);
-    // A large value that is overwritten again and again is merged too.
+    // The limit is raised for a first batch that is already too large. Otherwise each version of a large value that is
+    // overwritten again and again would be sent.
     const limit = Math.max(bytesMax, 1.25 * bytes);
     while (!this.isSpent) {
       const { actor, n } = (events.at(-1) as Event).entry;
@@ -273,7 +321,10 @@ export class BatchReader {
     }
   }
 
-  /** Returns null if a payload is lost. */
+  /**
+   * Builds the record that the batch sends for `path`. `survivors` are the batch's events there that the batch has not
+   * itself overwritten. The record also lists the other dots that must stay. Returns null if a payload is lost.
+   */
   #recordOf(path: Path, survivors: readonly Event[]): SentRecord | null {
     const later = this.#later;
     const { runs } = this.#history;
@@ -288,7 +339,8 @@ export class BatchReader {
     const isAddition = path.endsWith('\0c') && entries.every(({ kind }) => kind === 'live');
     const stored = isAddition && spared.isEmpty ? this.#outbox.needed(this.#storedAt(path)) : this.#storedAt(path);
     const isCurrent = survivors.every(({ replaced }) => replaced === null);
-    // An addition to a counter has replaced only the earlier additions of its writer.
+    // Another writer's event may have replaced a survivor that is no longer current, so it is not forwarded with one.
+    // The exception is an addition to a counter, which replaces only the earlier additions of its own writer.
     const mayForward = ({ actor, kind }: Entry): boolean =>
       spared.isEmpty && !runs.has(actor) && (isCurrent || (isAddition && kind === 'live'));
     const listed = new Clock();

@@ -1,21 +1,30 @@
 /**
- * Lets a leaf read any record as members have confirmed it, without the leaf's *pending* events: those that have no
- * verdict yet. After a restore, the leaf returns that state (src/core/replica/recovery/returns.ts).
+ * Lets a leaf read each record in its *confirmed state*: as it would be without the leaf's pending events. An event is
+ * *pending* until the leaf knows whether a member has accepted or refused it.
  *
- * The leaf has one copy of each record. So it keeps the entries that its pending events have replaced:
+ * When a cluster is restored from a backup, leaves return the data that it has lost
+ * (src/core/replica/recovery/returns.ts). Members take that data without asking the write rules. So it must not include
+ * pending writes, and it must include the accepted values that those writes have overwritten. The leaf has only one
+ * copy of each record, so this class keeps the overwritten entries:
  *
- *     title = "A" is saved, then title = "B" is written offline      the record has B, and A is kept here
- *     B is accepted or refused                                       A is dropped
+ *     title = 'A' (dot a1) is accepted        the record has 'A'
+ *     title = 'B' (dot a2), offline           the record has 'B'; 'A' is kept here, and `recordAt` returns it
+ *     a2 is accepted or refused               'A' is dropped from here
  *
- *     s b dot → entry      a kept entry, with its path and the pending event that replaced it
- *     s c     → positions  the first pending event, the end of the leaf's events, and whether the state is exact
+ * It stores these keys:
  *
- * ⚑ confirmed-verdict: an event is pending until no notice can come. After a mere acknowledgement, a refused value would
- * return as an accepted one.
- * ⚑ confirmed-current: what a member has replaced meanwhile is dropped here too. The leaf's clock has the later event.
+ *     s b <dot> → entry       a kept entry, with its path and the pending event that replaced it
+ *     s c       → state       the first pending event, the end of the leaf's events, and whether the state is exact
  *
- * The state is *inexact* if entries are missing: beyond the size limit, after a lost right, or if another release has
- * written. It is exact again once nothing is pending.
+ * ⚑ confirmed-verdict: an event stays pending until no notice of its refusal can come any more. An acknowledgement is
+ * not enough, because members acknowledge refused writes too. The leaf would return a refused value as an accepted one.
+ *
+ * ⚑ confirmed-current: if a member reports that a kept entry was overwritten or deleted, it is dropped here too.
+ * Otherwise the leaf would return the old value, together with a clock that includes the event that replaced it.
+ *
+ * The state is *inexact* if kept entries may be missing. That happens when they exceed the size limit, when the leaf
+ * loses a permission, or when a release without this class has written to the store. It is exact again once nothing is
+ * pending.
  */
 import { type Reader, Writer } from '../../../../crdts/encoding/bytes.ts';
 import { type Clock, clockOf, type DotSet } from '../../../../crdts/causality/clock.ts';
@@ -42,14 +51,15 @@ const STATE: Key = 'h\0\0sc';
 interface Kept {
   readonly path: Path;
   readonly entry: Entry;
-  /** The event that replaced it. */
+  /** The leaf's event that replaced the entry. */
   readonly by: Dot;
-  /** Its stored size. */
+  /** The size of the stored value, which counts towards the limit. */
   readonly bytes: number;
 }
 
 interface State {
   readonly position: Dot | null;
+  /** The end of the leaf's events when this was saved. If they now end elsewhere, another release has written since. */
   readonly end: Dot | null;
   readonly isExact: boolean;
 }
@@ -60,19 +70,25 @@ export class ConfirmedState {
   readonly #store: OrderedStore;
   readonly #runs: OwnRuns;
   readonly #bytesMax: number;
-  /** The first pending event. Null stands for the leaf's first event. */
+  /** The first pending event. All later events of the leaf are pending too. Null stands for the leaf's first event. */
   #position: Dot | null;
   #isExact: boolean;
   #saved: State;
   readonly #byPath = new Map<Path, Kept[]>();
-  /** The same entries, roughly in the order in which they were replaced. */
+  /** The entries of `#byPath`, roughly in the order in which they were replaced, so that `confirm` can stop early. */
   readonly #inOrder = new Set<Kept>();
   #bytes = 0;
-  /** The keys of dropped entries. `save` erases them, so that a run of online writes takes one commit each. */
+  /**
+   * The keys of dropped entries that are still stored. `save` erases them with the next commit. Erasing them at once
+   * would cost each online write a second commit.
+   */
   readonly #dropped = new Set<Key>();
   #wasSavedSinceSweep = false;
 
-  /** `sent` is a position before which all events are confirmed. It serves a store that has no state of this kind. */
+  /**
+   * `sent` is the position before which the history has forgotten all events. Those events count as confirmed if the
+   * stored state is missing or out of date.
+   */
   constructor(store: OrderedStore, runs: OwnRuns, bytesMax: number, sent: Dot | null) {
     this.#store = store;
     this.#runs = runs;
@@ -96,7 +112,10 @@ export class ConfirmedState {
     return this.#isExact;
   }
 
-  /** The first pending event, or the end of the leaf's events. Null stands for its first event. */
+  /**
+   * The first pending event, or the end of the leaf's events if none is pending. Null stands for the leaf's first
+   * event.
+   */
   get position(): Dot | null {
     return this.#position;
   }
@@ -116,7 +135,10 @@ export class ConfirmedState {
 
   // ---------------------------------------------------------------- keeping
 
-  /** Keeps an entry that the pending event `by` has replaced. Keeping it twice is safe. */
+  /**
+   * Keeps an entry that the pending event `by` has replaced. Keeping it twice is safe. If the size limit would be
+   * exceeded, the state becomes inexact instead.
+   */
   keep(path: Path, entry: Entry, by: Dot): void {
     if (!this.#isExact || this.#byPath.get(path)?.some((each) => isSameDot(each.entry, entry))) return;
     writer.reset().byteStringBlob(path);
@@ -126,7 +148,7 @@ export class ConfirmedState {
     const value = withChecksum(writer.finish());
     this.#dropped.delete(keyOf(entry));
     this.#store.put(keyOf(entry), value);
-    // The entry's own payload may be a view of a buffer that is used again.
+    // The entry is decoded again from the stored copy, because the caller's payload may be a view of a reused buffer.
     this.#addToIndex(readKept(value) as Kept);
   }
 
@@ -136,7 +158,7 @@ export class ConfirmedState {
     this.#bytes += kept.bytes;
   }
 
-  /** Erases all kept entries. The state is inexact until nothing is pending. */
+  /** Erases all kept entries. The state is then inexact until nothing is pending. */
   giveUp(): void {
     this.#isExact = !this.hasPending;
     this.#erase();
@@ -152,7 +174,11 @@ export class ConfirmedState {
 
   // ---------------------------------------------------------------- dropping
 
-  /** ⚑ confirmed-verdict: confirms the leaf's events up to the first one in `undecided`. Returns the newly confirmed ones. */
+  /**
+   * ⚑ confirmed-verdict: `undecided` has the events whose outcome is not known yet. The leaf's events before the first
+   * of those stop being pending, and the entries that they replaced are dropped. Returns the events that stopped being
+   * pending.
+   */
   confirm(undecided: Clock): Clock {
     const before = this.pending;
     this.#position = this.#runs.firstAmong(undecided, this.#position) ?? this.#runs.end;
@@ -166,7 +192,10 @@ export class ConfirmedState {
     return before.minus(this.pending);
   }
 
-  /** ⚑ confirmed-current: call with a member's records. `seen` is that member's clock. */
+  /**
+   * ⚑ confirmed-current: call with the records that a member has sent, and with its clock as `seen`. As in a join, a
+   * kept entry is dropped if the member has seen it and no longer lists it.
+   */
   received(records: readonly SentRecord[], seen: DotSet): void {
     if (this.#inOrder.size === 0) return;
     for (const { path, entries, isPartial, causalContext } of records) {
@@ -181,7 +210,10 @@ export class ConfirmedState {
     }
   }
 
-  /** ⚑ confirmed-current: call with the dots that a member has listed as dead, at the paths from `start` to before `end`. */
+  /**
+   * ⚑ confirmed-current: call when a member has reported that the dots in `dead` are no longer live. The report covers
+   * the paths from `start` up to, but not including, `end`.
+   */
   removed(dead: Clock, start: Path, end: Path): void {
     if (dead.isEmpty) return;
     const isDead = ({ path, entry: { kind, actor, n } }: Kept): boolean =>
@@ -206,13 +238,16 @@ export class ConfirmedState {
     return { position: this.#position, end: this.#runs.end, isExact: this.#isExact };
   }
 
-  /** Call about once a second. An idle leaf saves by itself, or a crash would make its last saved writes pending again. */
+  /**
+   * Call about once a second. It saves the state if no commit has done so since the last call. Otherwise a crash of an
+   * idle leaf would make its last accepted writes pending again.
+   */
   sweep(): void {
     if (!this.#wasSavedSinceSweep) this.save();
     this.#wasSavedSinceSweep = false;
   }
 
-  /** Call before every commit. */
+  /** Writes the state to the store if it has changed, and erases the dropped entries. Call it before every commit. */
   save(): void {
     this.#wasSavedSinceSweep = true;
     for (const key of this.#dropped) this.#store.delete(key);
@@ -229,7 +264,10 @@ export class ConfirmedState {
 
   // ---------------------------------------------------------------- reading
 
-  /** Returns the record without the effect of the pending events. The result has no causal context. */
+  /**
+   * Returns the confirmed state of a record: without the pending events, and with the entries that they have replaced.
+   * The result has no causal context.
+   */
   recordAt(path: Path, { entries }: StoredRecord): StoredRecord {
     const held = entries.filter((entry) => !this.isPending(entry));
     const kept = this.#byPath.get(path)?.filter((each) => this.#belongsToState(each));
@@ -239,7 +277,9 @@ export class ConfirmedState {
     return { entries: [...held, ...replaced], causalContext: null };
   }
 
-  /** The confirmed entries that the records lack, because pending events have replaced them. */
+  /**
+   * The entries of the confirmed state that are no longer in their records, because pending events have replaced them.
+   */
   get replaced(): { readonly path: Path; readonly entry: Entry }[] {
     return [...this.#inOrder].filter((kept) => this.#belongsToState(kept));
   }
@@ -248,6 +288,7 @@ export class ConfirmedState {
     return clockOf(this.replaced.map(({ entry }) => entry));
   }
 
+  /** A kept entry is part of the confirmed state while it is not pending itself, and the event that replaced it is. */
   #belongsToState({ entry, by }: Kept): boolean {
     return this.isPending(by) && !this.isPending(entry);
   }
@@ -273,7 +314,7 @@ const readState = (reader: Reader): State => ({
   end: readPosition(reader),
 });
 
-/** Returns null if the value is corrupt. The entry's payload is a view of it. */
+/** Returns null if the stored value is corrupt. The entry's payload is a view of `value`, not a copy. */
 const readKept = (value: Uint8Array): Kept | null =>
   readChecksummed(value, (reader) => ({
     path: reader.byteStringBlob(),

@@ -1,17 +1,21 @@
 /**
- * Which earlier events a leaf's unsent batches depend on (`Edit.dependsOn`). An undo is such a batch:
+ * Stores which earlier events each of a leaf's unsent batches depends on (`Edit.dependsOn`). If one of those events is
+ * refused, the dependent batch must be refused too. An undo is such a batch:
  *
- *     +500 (refused), undo: −500      the undo must be refused too
+ *     batch 1 (dot a7)    add 500 to a counter      a rule refuses it, and the member reverts it
+ *     batch 2 (dot a8)    undo: add −500            if this were accepted, the counter would end 500 too low
  *
- * The upload sends a dependent batch once the earlier ones have their outcomes, and marks it if one that it depends on
- * was handed back (upload.ts). So members need no memory of refusals, and the two batches may go to different ones.
+ * The leaf enforces this, not the member. The upload holds back a dependent batch while a member may still refuse an
+ * earlier one. If an earlier one was refused, or withheld because the leaf has lost a permission, the upload sets
+ * `dependsOnRefused`, and the member refuses the batch (upload.ts). So members need not remember their refusals, and
+ * the two batches may go to different members.
  *
- * An event that the history has dropped gets no verdict, and nothing tells which batch it was part of. A batch that
- * depends on one therefore depends on all unsent events before the overflow.
+ * An event that the history has dropped in an overflow (history.ts) is never validated, and nothing tells which batch
+ * it belonged to. To be safe, a batch that depends on such an event depends on all unsent events before the overflow.
  *
- *     s d <first dot> → last number, dots      what this batch depends on, stored in the batch's commit
+ *     s d <first dot of the batch> → the number of its last event, the dots that it depends on
  *
- * There is at most one entry for each unsent batch. It is deleted once the connected members have the batch.
+ * The key is stored in the same commit as its batch, and is deleted once all connected members have that batch.
  */
 import { Writer } from '../../../../crdts/encoding/bytes.ts';
 import { Clock } from '../../../../crdts/causality/clock.ts';
@@ -28,6 +32,7 @@ const DEPENDENCIES: Key = 'h\0\0sd';
 export interface Dependent {
   /** The number of the batch's last event. */
   readonly to: number;
+  /** The leaf's earlier events that the batch depends on. */
   readonly earlier: Clock;
 }
 
@@ -35,10 +40,13 @@ export class Dependencies {
   readonly #store: OrderedStore;
   readonly #runs: OwnRuns;
   readonly #inDoubt: (dots: Clock) => Clock;
-  /** Null stands for a corrupt entry. */
+  /** All stored dependencies, by their keys. Null stands for a value that is corrupt. */
   readonly #all = new Map<Key, Dependent | null>();
 
-  /** `inDoubt` returns the events whose verdicts stand in for those of `dots` that will get none. */
+  /**
+   * `inDoubt` gets the events that a batch depends on. If one of them was dropped and will never be validated, it
+   * returns further events, on which the batch then depends too.
+   */
   constructor(store: OrderedStore, runs: OwnRuns, inDoubt: (dots: Clock) => Clock) {
     this.#store = store;
     this.#runs = runs;
@@ -50,15 +58,18 @@ export class Dependencies {
       );
   }
 
-  /** Call with each batch and its events. */
+  /** Call after each local batch, with its edits and the dots of its events. Stores the edits' dependencies, if any. */
   written(edits: readonly Edit[], dots: readonly Dot[]): void {
     const [first] = dots;
     if (first === undefined || edits.every(({ dependsOn }) => dependsOn === undefined)) return;
-    // The edits of a large batch may all have the same list.
+    // The edits of a large batch may all share one list, so the set keeps that list from being repeated for each edit.
     this.add(first, (dots.at(-1) as Dot).n, [...new Set(edits.map(({ dependsOn }) => dependsOn ?? []))].flat());
   }
 
-  /** Notes that the batch from `first` to the number `to` depends on `events`. Only this leaf's earlier ones count. */
+  /**
+   * Stores that a batch depends on `events`. The batch starts at the dot `first`, and `to` is the number of its last
+   * event. Events of other writers, and events that are not earlier than the batch, are ignored.
+   */
   add(first: Dot, to: number, events: Iterable<Dot>): void {
     const earlier = new Clock();
     for (const dot of events)
@@ -75,14 +86,21 @@ export class Dependencies {
     this.#all.set(keyOf(first), { to, earlier });
   }
 
-  /** Returns undefined if no dependent batch starts here. After corruption, it depends on all earlier events. */
+  /**
+   * Returns the dependencies of the batch that starts at `first`, or undefined if no dependent batch starts there. If
+   * the stored value is corrupt, the batch is assumed to depend on all earlier events of the leaf.
+   */
   of(first: Dot): Dependent | undefined {
     const dependent = this.#all.size === 0 ? undefined : this.#all.get(keyOf(first));
     if (dependent !== null) return dependent;
     return { to: Infinity, earlier: this.#runs.allFrom(null).minus(this.#runs.allFrom(first)) };
   }
 
-  /** Call when the history has dropped the replaced events. */
+  /**
+   * Call when the history has dropped its replaced events. `isHeld` tells whether an event is still in its record. A
+   * batch without any such event is forgotten. The others are stored again, because they may now depend on a dropped
+   * event.
+   */
   overflowed(isHeld: (dot: Dot) => boolean): void {
     for (const [key, dependent] of this.#all) {
       if (dependent === null) continue;
@@ -94,6 +112,7 @@ export class Dependencies {
     }
   }
 
+  /** Deletes the dependencies of the batches that start before `position`. */
   forgetBefore(position: Dot): void {
     for (const key of this.#all.keys()) if (this.#runs.isBefore(dotAt(key), position)) this.#delete(key);
   }

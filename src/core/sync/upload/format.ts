@@ -1,13 +1,26 @@
 /**
- * The batches in an `upload` message. `heads` describes each batch, and `records` has the records of all of them, in the
- * format of `writeRecords`.
+ * Encodes and decodes the batches of an `upload` message (upload.ts). The message has two byte strings. `records` has
+ * the records of all batches, in the format of `writeRecords`. `heads` has these fields for each batch:
  *
- *     head      8 × its number of records + flags, [its actor], the gap before its first event, its number of events
- *     flags     1: it is split, 2: its actor differs from that of the batch before, 4: it depends on a refused write
+ *     8 × the number of its records + flags
+ *     its actor, only with flag 2
+ *     the number of events skipped since the previous batch; with flag 2, since the start of the actor
+ *     the number of its events
  *
- * A path that an earlier record of the message has is written as the byte 0xff and that record's distance. The payload of
- * the first dot is then a difference from the first payload of that record. A keystroke thus takes about 30 bytes.
- * An omitted first dot has no payload, and so no difference. Members up to 0.4.0 expect one, so such a record keeps its path.
+ *     flag 1    the batch is split (see `Batch`)
+ *     flag 2    the batch is the first, or has another actor than the previous one
+ *     flag 4    the batch depends on a refused or withheld write
+ *
+ * Typing writes the same record again and again, so repeats are shortened. If an earlier record of the message has the
+ * same path, the path is replaced by the byte 0xff and the distance back to that record. The payload of the first dot
+ * is replaced by its difference from that record's first payload (diff.ts). A keystroke then takes about 30 bytes. For
+ * example, the actor a sets a title in its event 7, and changes it in event 8:
+ *
+ *     heads      10, a, 6, 1                8, 0, 1
+ *     records    the path, the payload      0xff 1, the difference
+ *
+ * There is one exception. If a record's first dot is *omitted* (listed without its payload), there is no difference to
+ * send. Members up to 0.4.0 expect one after every shortened path, so such a record keeps its full path.
  */
 import { fromByteString, Reader, refuseUnless, Writer } from '../../../../crdts/encoding/bytes.ts';
 import { type Actor, NUMBERS_END } from '../../../../crdts/causality/dot.ts';
@@ -17,10 +30,16 @@ import { FRAME_BYTES_MAX } from '../../protocol/messages.ts';
 import { sizeOf } from '../flow/sizes.ts';
 import { diff, patch } from './diff.ts';
 
-/** Batches per message. A member judges them in one step, which takes about 50 ms. */
+/** The most batches in one message. A member validates them all in one synchronous step, which takes about 50 ms. */
 export const BATCHES_MAX = 500;
-/** Bytes per message that differences copy from earlier payloads. The last batch may add as much as a batch can hold. */
+/**
+ * A short difference can decode to a large payload, so the bytes that decoding copies from earlier payloads are
+ * limited. The leaf ends a message once they exceed this number.
+ */
 const COPIED_BYTES = 4 * 2 ** 20;
+/**
+ * The member's limit on those bytes. It is higher, because the last batch of a message may add a whole batch's size.
+ */
 const COPIED_BYTES_MAX = 16 * 2 ** 20;
 
 const IS_SPLIT = 1;
@@ -28,14 +47,20 @@ const HAS_ACTOR = 2;
 const DEPENDS_ON_REFUSED = 4;
 const REPEATED = '\xff';
 
-/** The events `from`–`to` of one actor, as the records that they left. It may stand for several successive batches. */
+/**
+ * The events of one actor with the numbers `from` to `to` inclusive, and the records as those events left them. For a
+ * member without rules, it may be several successive batches merged into one.
+ */
 export interface Batch {
   readonly actor: Actor;
   readonly from: number;
   readonly to: number;
-  /** The records of some events are missing, because the leaf's token has stopped allowing them. */
+  /**
+   * A *split* batch lacks the records of some events, because the leaf has lost the permission to send them. The member
+   * refuses the rest, so that no half of a batch takes effect.
+   */
   readonly isSplit: boolean;
-  /** It depends on a batch that was handed back (dependencies.ts), so the member refuses it too. */
+  /** The batch depends on one that was refused or withheld (dependencies.ts), so the member must refuse it too. */
   readonly dependsOnRefused?: true;
   readonly records: readonly SentRecord[];
 }
@@ -45,11 +70,11 @@ export interface Packed {
   readonly records: Uint8Array;
 }
 
-/** Fills one message. */
+/** Collects batches for one message until it is full, and encodes them. */
 export class BatchWriter {
   readonly batches: Batch[] = [];
   readonly #records: SentRecord[] = [];
-  /** The last record with each path. */
+  /** For each path, the latest record in this message: its index, and the whole payload of its first dot. */
   readonly #last = new Map<Path, { readonly index: number; readonly payload: Uint8Array }>();
   readonly #bytesMax: number;
   #firstBytes = 0;
@@ -60,18 +85,19 @@ export class BatchWriter {
     this.#bytesMax = bytesMax;
   }
 
-  /** An estimate, as by `sizeOf`. */
+  /** The size of the records so far, as `sizeOf` estimates it. */
   get byteCount(): number {
     return this.#bytes;
   }
 
-  /** Returns false if the batch does not fit. The first one always does. */
+  /** Adds the batch, or returns false if it does not fit. The first batch always fits, however large it is. */
   add(batch: Batch): boolean {
     const first = this.#records.length;
     const records = batch.records.map((record, at) => this.#shortened(record, first + at));
     const bytes = sum(records);
     const isFull = this.batches.length === BATCHES_MAX || this.#copiedBytes > COPIED_BYTES;
-    // The next message would have to start with the whole payloads again.
+    // A batch that only repeats paths may exceed the usual limit, up to one frame beyond the first batch. Here it costs
+    // only its differences, while a new message would have to start with the whole payloads again.
     const isRepeated = records.every(({ path }) => path[0] === REPEATED);
     const bytesMax = isRepeated ? this.#firstBytes + FRAME_BYTES_MAX : this.#bytesMax;
     if (this.batches.length === 0) this.#firstBytes = bytes;
@@ -115,13 +141,13 @@ export class BatchWriter {
 
 export interface Unpacked {
   readonly batches: Batch[];
-  /** The bytes that decoding has copied. */
+  /** How many bytes the records have grown by in decoding. The member charges them to the leaf's budget. */
   readonly copiedBytes: number;
-  /** For each record with a repeated path: its entries as they were sent. */
+  /** For each decoded record that was sent shortened, its entries as they arrived, with the difference. */
   readonly shortened: ReadonlyMap<SentRecord, readonly Entry[]>;
 }
 
-/** Throws `Malformed`. */
+/** Reverses `BatchWriter`. Throws `Malformed` if the bytes are invalid or exceed a limit. */
 export function readBatches(packed: Packed): Unpacked {
   const shortened = new Map<SentRecord, readonly Entry[]>();
   const records = readRecords(new Reader(packed.records), PATH_BYTES_MAX, true);

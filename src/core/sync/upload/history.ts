@@ -1,15 +1,25 @@
 /**
- * The history of a leaf's unsent events, from which upload.ts sends each batch as it was written.
+ * Keeps the unsent events that a leaf has overwritten, so that upload.ts can send each batch as it was written.
  *
- * Most of that history needs no storage. An event that is still held is found through the dot index, and the events of
- * one batch have one timestamp (src/core/replica/writing.ts). Only this is stored, in the commit of the write that causes it:
+ * This is not a log of all unsent writes, which would store every insert twice. An event that is still in its record is
+ * found through the dot index. The bounds of a batch follow from the timestamp that its events share
+ * (src/core/replica/writing.ts). So only these keys are stored, in the same commit as the write that causes them:
  *
- *     o dot → event     an unsent event that a later one has replaced. A long payload is a difference from the later one
- *     p dot → dots      what this event replaced beside an unsent one. The earlier event's record must not remove them
- *     q     → position  the events before it are sent. A second position is that of the last overflow
+ *     o <dot> → event       an unsent event that a later one has *replaced*, with its path and that later dot
+ *     p <dot> → dots        the *spared* dots: what this event replaced together with an unsent event (batch-reader.ts)
+ *     q       → positions   the first event that may be unsent, and the end of the leaf's events at the last overflow
  *
- * An event is forgotten once all connected members have it. Beyond `bytesMax`, the history *overflows*: the replaced
- * events so far are *dropped*, and the upload sends what is left of each batch. No current value is lost.
+ * For example, a record has the leaf's unsent title 'A' (dot a1) and another user's concurrent 'Z' (dot z5). The leaf
+ * now writes 'B' (dot a2), which replaces both. The history stores:
+ *
+ *     o a1 → 'A', replaced by a2      so the upload can still send 'A'
+ *     p a2 → { z5 }                   so the upload of 'A' does not remove 'Z'
+ *
+ * A long payload is usually stored as its difference from the payload that replaced it (diff.ts).
+ *
+ * The history forgets an event once all connected members have it. If it still grows beyond `bytesMax`, it *overflows*:
+ * it *drops* the replaced events that it has, and the upload sends what is left of each batch. No current value is lost
+ * by that, but the write rules then see incomplete batches, and may decide differently.
  */
 import { type Reader, Writer } from '../../../../crdts/encoding/bytes.ts';
 import { Clock, clockOf, dotsOf } from '../../../../crdts/causality/clock.ts';
@@ -39,32 +49,43 @@ import { Overwrites } from './overwrites.ts';
 import { OwnRuns } from './own-runs.ts';
 import { Unjudged } from './unjudged.ts';
 
-/** About 70,000 keystrokes into rows. A page holds its whole store in memory. */
+/**
+ * The default limit on the history's size, which is enough for about 70,000 keystrokes into rows. It is not higher
+ * because a web page holds its whole store in memory.
+ */
 export const HISTORY_BYTES_MAX = 16 * 2 ** 20;
 
 const REPLACED = 'h\0\0o';
 const SPARED = 'h\0\0p';
 const START = 'h\0\0q';
 
-/** A shorter payload is stored whole. */
+/** A payload that is shorter than this is stored whole, because a difference would save little. */
 const DIFF_BYTES_MIN = 32;
-/** Reading a difference reads the later payloads up to a whole one: on average at most this many, or this many bytes. */
+/**
+ * To decode a difference, all later payloads up to the next whole one must be read. So some payloads are stored whole,
+ * to limit such a chain. On average it has at most this many payloads, and they decode to at most this many bytes.
+ */
 const CHAIN_LENGTH = 128;
 const CHAIN_BYTES = 4 * 2 ** 20;
 
-/** The path of an event that the leaf's token has stopped allowing. Only its timestamp is kept. */
+/**
+ * Replaces the path of a *withheld* event: one that the leaf has lost the permission to send. The history erases its
+ * path and payload. It keeps the timestamp, which tells the upload that the event's batch is incomplete.
+ */
 export const WITHHELD_PATH: Path = '';
 
+/** An unsent event that is no longer in its record. */
 export interface Replaced {
   readonly path: Path;
-  /** Its body may be a difference. `History.entryOf` restores it. */
+  /** The body may be a difference from a later payload. `History.entryOf` returns the entry with its whole payload. */
   readonly entry: Entry;
-  /** The length of its payload. */
+  /** The length of the whole payload. If the entry's body is shorter, that body is a difference. */
   readonly size: number;
   /** The event that replaced it. */
   readonly by: Dot;
 }
 
+/** The dots that the event `by` has replaced, and that the upload of an earlier event must therefore not remove. */
 interface Spared {
   readonly by: Dot;
   readonly dots: Clock;
@@ -75,19 +96,21 @@ const writer = new Writer();
 export class History {
   readonly runs: OwnRuns;
   readonly confirmed: ConfirmedState;
-  /** Set by the leaf's role: whether this event is known to be refused or withheld. */
+  /** Whether this event is known to be refused or withheld. The leaf's role sets this function. */
   isHandedBack: (dot: Dot) => boolean = () => false;
   readonly dependencies: Dependencies;
   readonly unjudged: Unjudged;
   readonly overwrites = new Overwrites();
   readonly #core: Core;
   readonly #bytesMax: number;
-  /** Null if the store has not recorded it. All events count as unsent then. */
+  /**
+   * The leaf's events before this position are sent. It is null if none is stored, and all events then count as unsent.
+   */
   #start: Dot | null;
-  /** The position at which the history last exceeded its limit. */
+  /** The end of the leaf's events at the last overflow. It is null again once all events before it are sent. */
   #overflow: Dot | null;
   #isStartSaved = true;
-  /** Counted on first use. */
+  /** The stored size, or undefined until `byteCount` has counted it. */
   #bytes: number | undefined;
   readonly #spared = new Map<Path, Spared[]>();
 
@@ -106,7 +129,9 @@ export class History {
 
   // ---------------------------------------------------------------- writing
 
-  /** Like `Engine.apply`, and keeps the unsent events that the edit replaces. */
+  /**
+   * Applies a local edit like `Engine.apply`, and keeps the events that it replaces as far as they are still needed.
+   */
   apply(edit: Edit, time: Timestamp): Dot | null {
     this.runs.noteWriter();
     let before: readonly Entry[] = [];
@@ -121,17 +146,19 @@ export class History {
     return dot;
   }
 
-  /** Like `Engine.addRow`. A new row replaces nothing. */
+  /** Adds a row like `Engine.addRow`. A new row replaces no event, so there is nothing to keep. */
   addRow(...values: Parameters<Core['engine']['addRow']>): void {
     this.runs.noteWriter();
     this.#core.engine.addRow(...values);
     this.#saveStart();
   }
 
+  /** Stores what the event `by` has replaced. `before` has the entries that the edit saw in the record. */
   #keep(path: Path, before: readonly Entry[], { keep, body }: Decision, by: Dot): void {
     const unsent = before.filter((entry) => this.#isUnsent(entry));
     const replaced = without(before, keep);
-    // The history has the others in less room, until `#keepConfirmed` passes them on.
+    // The confirmed state (confirmed.ts) needs the replaced entries too. It does not get the unsent pending ones yet,
+    // because the history stores those in less space. `#keepConfirmed` passes them on when it is necessary.
     const pending = unsent.filter((entry) => this.confirmed.isPending(entry));
     for (const entry of without(replaced, pending)) this.confirmed.keep(path, entry, by);
     if (unsent.length === 0) return;
@@ -140,6 +167,7 @@ export class History {
       const stored = difference.length < entry.body.length ? { ...entry, body: difference } : entry;
       this.#putReplaced({ path, entry: stored, size: entry.body.length, by });
     }
+    // A single unsent event need not be spared from itself. If there are several, each must spare the others.
     const dots = clockOf(unsent.length === 1 ? without(replaced, unsent) : replaced);
     if (!dots.isEmpty) {
       this.#spare(path, by, dots);
@@ -154,7 +182,10 @@ export class History {
     this.#drop();
   }
 
-  /** An actor's first batch needs its node record, so the replaced ones stay while they take at most half the room. */
+  /**
+   * Handles an overflow by dropping the replaced events and the spared dots. Replaced versions of the node record stay,
+   * because a member takes an actor's first batch only with that record. They go too if they fill over half the limit.
+   */
   #drop(): void {
     const { store } = this.#core.engine;
     this.confirmed.giveUp();
@@ -180,12 +211,15 @@ export class History {
     return this.#core.engine.pathOf(actor, n) !== null;
   }
 
-  /** The unsent events before the last overflow. Some of them are dropped. */
+  /**
+   * The unsent events that were written before the last overflow. Those that had been overwritten by then are dropped.
+   */
   get overflowed(): Clock {
     const { runs } = this;
     return this.#overflow === null ? new Clock() : runs.allFrom(this.#start).minus(runs.allFrom(this.#overflow));
   }
 
+  /** Returns all of `overflowed` if one of `dots` was dropped, and otherwise nothing. dependencies.ts says why. */
   #inDoubt(dots: Clock): Clock {
     const { overflowed } = this;
     for (const dot of dotsOf(dots.intersect(overflowed)))
@@ -193,6 +227,10 @@ export class History {
     return new Clock();
   }
 
+  /**
+   * Whether this is an event of the leaf that some connected member lacks, or that may be unsent while none is
+   * connected.
+   */
   #isUnsent(dot: Dot): boolean {
     if (!this.runs.has(dot.actor) || (this.#start !== null && this.runs.isBefore(dot, this.#start))) return false;
     const links = [...this.#core.memberLinks].filter(({ isReady }) => isReady);
@@ -211,7 +249,7 @@ export class History {
     this.#put(keyAt(REPLACED, entry));
   }
 
-  /** Stores what `writer` holds, after its checksum. */
+  /** Stores the bytes in `writer` under `key`, preceded by their checksum, and counts their size. */
   #put(key: Key): void {
     const { store } = this.#core.engine;
     const bytes = this.byteCount;
@@ -222,7 +260,7 @@ export class History {
     store.put(key, writer.finish());
   }
 
-  /** The stored size of the history. */
+  /** The stored size of the replaced events and the spared dots, with their keys. */
   get byteCount(): number {
     if (this.#bytes !== undefined) return this.#bytes;
     let bytes = 0;
@@ -230,7 +268,11 @@ export class History {
     return (this.#bytes = bytes);
   }
 
-  /** Erases the payloads of the unsent events at forbidden paths. Call it before their records are emptied. */
+  /**
+   * Call when the leaf has lost a permission. For each unsent event at a path that is no longer allowed, the history
+   * keeps only a placeholder with `WITHHELD_PATH`. It reads the records at those paths, so call it before they are
+   * emptied.
+   */
   withhold(isAllowed: (path: Path) => boolean): void {
     const { engine } = this.#core;
     this.confirmed.giveUp();
@@ -249,12 +291,15 @@ export class History {
 
   // ---------------------------------------------------------------- forgetting
 
-  /** Confirms the leaf's events up to the first one in `undecided` (confirmed.ts). */
+  /** Marks the leaf's events before the first one in `undecided` as no longer pending (confirmed.ts). */
   confirm(undecided: Clock): void {
     this.#keepConfirmed(this.confirmed.confirm(undecided));
   }
 
-  /** Passes on those of these events that a pending one has replaced. They are part of the confirmed state, or soon will be. */
+  /**
+   * Copies to the confirmed state those of `events` that a pending event has replaced, unless they were refused or
+   * withheld. It is called when they stop being pending, and before the history forgets them while they still are.
+   */
   #keepConfirmed(events: Clock): void {
     const { confirmed } = this;
     if (this.byteCount === 0 || !confirmed.hasPending || !confirmed.isExact) return;
@@ -273,17 +318,19 @@ export class History {
     }
   }
 
-  /** Forgets the events that all connected members have. */
+  /** Forgets the events that all connected members have. While no member is connected, it forgets nothing. */
   sweep(): void {
     const { runs } = this;
-    // With equal clocks, the leaf has caught up before the member's `ask` makes the link ready.
+    // This tests `state` instead of `isReady`. If the clocks are equal, the leaf catches up and calls this method
+    // before the member's `ask` has made `isReady` true.
     const links = [...this.#core.memberLinks].filter(({ state }) => state === 'ready');
     let first = runs.end;
     for (const { peer } of links) {
       const lacking = runs.firstLacking(peer, this.#start);
       if (lacking !== null && first !== null && runs.isBefore(lacking, first)) first = lacking;
     }
-    // Until its notice is here, an undo may still come to depend on a refused batch by a dropped event.
+    // Until the notice of a refusal has arrived, the user may still undo the refused batch. If the undo depends on a
+    // dropped event, `#inDoubt` needs `overflowed`, so the position of the overflow must not be forgotten yet.
     const awaitsNotice = links.some(({ refusalDots }) => refusalDots && !this.#core.engine.clock.contains(refusalDots));
     if (links.length > 0 && (!awaitsNotice || this.overflowed.isEmpty)) this.#forgetBefore(first);
   }
@@ -294,7 +341,8 @@ export class History {
     if (position === null || (start !== null && !runs.isBefore(start, position))) return;
     const bytes = this.byteCount;
     const isOld = (dot: Dot): boolean => runs.isBefore(dot, position);
-    // The actors of the later events are skipped whole. Those of an earlier node id are not listed, and so count as old.
+    // The keys are sorted by actor, not in the order of writing. So this deletes all ranges between the events that
+    // stay. That includes the actors of an earlier node id, which `runs` does not list.
     let from = REPLACED;
     const later = runs.allFrom(position);
     this.#keepConfirmed(this.confirmed.pending.minus(later));
@@ -311,7 +359,10 @@ export class History {
     if (this.byteCount < bytes) this.#saveStart();
   }
 
-  /** It goes with other writes. A commit of its own would cost each online write a second one. */
+  /**
+   * Stores the positions if they have changed. It is called only when something else is written too. A commit of its
+   * own would double the commits of an online leaf, whose start position moves after every write.
+   */
   #saveStart(): void {
     if (this.#isStartSaved || this.#start === null) return;
     this.#isStartSaved = true;
@@ -339,21 +390,29 @@ export class History {
 
   // ---------------------------------------------------------------- reading
 
-  /** Whether a member may have this missing event. Only an overflow drops unsent ones, and a crash may lose `#start`. */
+  /**
+   * Whether some member may have an event that is missing from both the records and the history. Only an overflow drops
+   * unsent events, so any event outside `overflowed` was forgotten because it was sent. Such an event need not be
+   * before `#start`, because a crash may lose the latest value of that position.
+   */
   mayBeSent(dot: Dot): boolean {
     const isBefore = (position: Dot | null): boolean => position !== null && this.runs.isBefore(dot, position);
     if (isBefore(this.#start) || !isBefore(this.#overflow)) return true;
     return [...this.#core.holders.listed()].some((member) => this.#core.clockOf(member)?.has(dot.actor, dot.n));
   }
 
-  /** Returns null if the event is held, forgotten or corrupt. */
+  /**
+   * Returns the replaced event with this dot. Returns null if it is still in its record, or forgotten, dropped or
+   * corrupt.
+   */
   replaced(dot: Dot): Replaced | null {
     return readChecksummed(this.#core.engine.store.get(keyAt(REPLACED, dot)), readReplaced);
   }
 
   /**
-   * Returns the event with its payload, or null if that is lost. `payloads` caches the later payloads that had to be
-   * read for it.
+   * Returns the event's entry with its whole payload, or null if that is lost. It follows the chain of overwrites to
+   * the next whole payload, and applies the differences backwards from there. `payloads` caches the results between
+   * calls.
    */
   entryOf(event: Replaced, payloads: Map<string, Uint8Array>): Entry | null {
     const known = ({ entry, size }: Replaced): Uint8Array | undefined =>
@@ -371,7 +430,7 @@ export class History {
     return { ...event.entry, body: payload };
   }
 
-  /** Returns the dots at `path` that only an event in `later` has replaced. */
+  /** Returns the spared dots at `path` that an event in `later` has replaced. An earlier batch must not remove them. */
   sparedAt(path: Path, later: Clock): Clock {
     const spared = new Clock();
     for (const { by, dots } of this.#spared.get(path) ?? []) if (later.has(by.actor, by.n)) spared.addAll(dots);
@@ -379,7 +438,11 @@ export class History {
   }
 }
 
-/** The event number decides at random, because a path's events often come at a fixed interval. */
+/**
+ * Whether this payload may be stored as a difference. About one in `chainLength` may not, which ends a chain. The
+ * choice uses a hash of the event number. With a plain remainder, a path that is written at a fixed interval of events
+ * might never get a whole payload.
+ */
 function mayBeDifference({ n, body: { length } }: Entry): boolean {
   const chainLength = Math.min(CHAIN_LENGTH, CHAIN_BYTES / length);
   return length >= DIFF_BYTES_MIN && (Math.imul(n, 0x9e3779b1) >>> 0) / 2 ** 32 >= 1 / chainLength;

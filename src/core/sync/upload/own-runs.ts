@@ -1,9 +1,18 @@
 /**
- * A leaf's own events in the order of writing. Its node record lists its actors, oldest first, and a leaf only ever
- * continues the last one.
+ * Puts a leaf's own events into the order in which it wrote them, which is the order of an upload (upload.ts).
  *
- * A restored or copied store also finds there the runs of its other copy, in no useful order. So the store notes which
- * runs it wrote itself, and where they ended. All other events are sent like those of another node.
+ * Dots alone do not give that order, because a leaf usually writes under a new actor in each run of its process. But
+ * the leaf's node record lists its runs, oldest first, and a leaf only ever continues the last one. If the first run
+ * wrote 40 events as the actor a, and the second has written 12 as the actor b, the order is:
+ *
+ *     a1, a2, … a40, b1, b2, … b12
+ *
+ * A *position* is a dot that marks a place in this sequence. It need not be an event: here, the end is the position
+ * b13.
+ *
+ * If a store was copied, or restored from a backup, the node record may also list the runs of the other copy. Those
+ * have no useful order relative to this copy's runs. So the store keeps its own list of the runs that it wrote, and of
+ * where they ended. The events of all other runs are sent like those of another node.
  */
 import { Reader, Writer } from '../../../../crdts/encoding/bytes.ts';
 import { Clock, gapsIn } from '../../../../crdts/causality/clock.ts';
@@ -13,7 +22,10 @@ import type { Identity } from '../../cluster/identity.ts';
 import type { Run } from '../../cluster/node-record.ts';
 import type { PeerClock } from '../clocks/peer-clock.ts';
 
-/** The value has an actor and its last event for each run, with 0 for the latest run. */
+/**
+ * The key of that list. For each run, the value has its actor and the number of its last event, or 0 for the latest
+ * run.
+ */
 const WRITTEN = 'h\0\0a';
 
 const NO_RUNS: readonly Run[] = [];
@@ -26,12 +38,15 @@ interface Core {
 
 export class OwnRuns {
   /**
-   * The leaf has returned all that it had of its events before this position (src/core/replica/recovery/returns.ts). Those that
-   * its clock lacks are gone for good, and no upload waits for them.
+   * After a restore of the cluster, the leaf has returned all that it had of its events before this position
+   * (src/core/replica/recovery/returns.ts). If its own clock lacks one of those events, that event is lost for good,
+   * and an upload must not wait for it.
    */
   givenUpBefore: Dot | null = null;
   readonly #core: Core;
-  /** Null if the store has not noted its runs. All listed ones count then. */
+  /**
+   * The list under `WRITTEN`. It is null if the store has none, and all runs in the node record then count as its own.
+   */
   #written: Map<Actor, number> | null;
   #listed: readonly Run[] | null = null;
   #own = NO_RUNS;
@@ -42,7 +57,7 @@ export class OwnRuns {
     this.#written = readWritten(core.engine.store.get(WRITTEN));
   }
 
-  /** Call before each write. */
+  /** Call before each write. At the first write of an actor, it adds that actor to the stored list of runs. */
   noteWriter(): void {
     const { actor, store } = this.#core.engine;
     if (actor === null || this.#written?.get(actor) === 0) return;
@@ -70,22 +85,28 @@ export class OwnRuns {
     return this.#own;
   }
 
-  /** Returns -1 for another node's actor. */
+  /** Returns the index of the actor's run, oldest first, or -1 if this store did not write as that actor. */
   #indexOf(actor: Actor): number {
     return this.#runs.length === 0 ? -1 : (this.#indexes.get(actor) ?? -1);
   }
 
-  /** After a lost right, the clock may lack the last events of an earlier run (`Engine.widen`). */
+  /**
+   * Returns the number of the run's last event. A stored end is preferred to the clock. After the leaf has lost a
+   * permission, its clock may lack the last events of an earlier run (`Engine.widen`).
+   */
   #endOf({ actor, ended }: Run): number {
     return ended > 0 ? ended : this.#core.engine.clock.max(actor);
   }
 
-  /** Includes the actors that the leaf has disowned. */
+  /**
+   * Whether this store wrote as that actor. Unlike `Identity.isOwn`, this includes the actors that the leaf has
+   * *disowned*: it has stopped treating them as its own because it gave up some of their records.
+   */
   has(actor: Actor): boolean {
     return this.#indexOf(actor) >= 0;
   }
 
-  /** Whether `a` was written before `b`. Other nodes' events come before all own ones. */
+  /** Whether `a` was written before `b`. The events of other nodes count as earlier than all of the leaf's own. */
   isBefore(a: Dot, b: Dot): boolean {
     return a.actor === b.actor ? a.n < b.n : this.#indexOf(a.actor) < this.#indexOf(b.actor);
   }
@@ -110,14 +131,17 @@ export class OwnRuns {
     return next === undefined ? null : { actor: next.actor, n: 1 };
   }
 
-  /** Returns the events from `position` on. Null stands for the start. */
+  /** Returns the leaf's events at or after `position`. If that is null, it returns all of them. */
   allFrom(position: Dot | null): Clock {
     const dots = new Clock();
     for (const { actor, from, to } of this.#rangesFrom(position)) dots.add(actor, from, to);
     return dots;
   }
 
-  /** Returns the first event from `position` on that the peer lacks, or null. */
+  /**
+   * Returns the first event at or after `position` that the peer lacks, or null. `behind` covers only the events in the
+   * local clock. So this also looks for events that the leaf's own clock has forgotten, and that the peer lacks too.
+   */
   firstLacking({ behind, ahead }: PeerClock, position: Dot | null): Dot | null {
     for (const { actor, from, to } of this.#rangesFrom(position)) {
       const start = this.#firstNotGivenUp({ actor, n: from });
@@ -130,6 +154,9 @@ export class OwnRuns {
     return null;
   }
 
+  /**
+   * Returns the actor's first event number from `dot` on that is not before `givenUpBefore`, or Infinity if none is.
+   */
   #firstNotGivenUp(dot: Dot): number {
     const end = this.givenUpBefore;
     if (end === null || !this.isBefore(dot, end)) return dot.n;

@@ -1,10 +1,14 @@
 /**
- * Applies an `upload` message on a member: one batch after the other, each whole or not at all.
+ * Applies a leaf's `upload` message on a member (upload.ts). The batches are taken one after the other, and each is
+ * taken whole or not at all. To *take* a batch is to join its records, or to revert it if the write rules refuse it. If
+ * the member cannot take a batch yet, it refuses the message, and the leaf sends the batch again.
  *
- * ⚑ upload-later: the leaf's clock has its later events too. They are no part of a batch's coverage, or the member would
- * take them for replaced when they arrive.
- * ⚑ upload-order: the first batch that cannot be taken ends the message. Messages that the leaf sent before it heard of
- * that are refused too.
+ * ⚑ upload-later: a batch is joined as if the leaf had not yet written its later events. Suppose that the leaf has
+ * advertised the clock a1–a9, and that the first batch is a7–a8. If the member stored a9 as causal context of that
+ * batch's records, it would take a9 for overwritten when it arrives, and drop it. So the batch's coverage ends at a8.
+ *
+ * ⚑ upload-order: the first batch that cannot be taken ends the message. The member also refuses the messages that the
+ * leaf sent before it learned of that. Otherwise a task could be validated before the project that it belongs to.
  */
 import { refuseUnless } from '../../../../crdts/encoding/bytes.ts';
 import { isWellFormed } from '../../../../crdts/records/check.ts';
@@ -25,21 +29,29 @@ export interface UploadParts {
   readonly link: Link;
   readonly trust: Trust;
   readonly hasRules: boolean;
-  /** Joins or reverts a batch. Returns false if it is postponed. With `isOneOfMany`, a later one may be. */
+  /**
+   * Joins or reverts a batch. Returns false if it is postponed. `isOneOfMany` says that the message has other batches,
+   * so the member may still refuse the message after it has taken this one.
+   */
   readonly take: (batch: Batch, seen: Seen, isOneOfMany: boolean) => boolean;
-  /** Adds the dots to the local clock. */
+  /** Adds the dots to the member's clock, as events that need no record. */
   readonly complete: (dots: Clock, isOneOfMany: boolean) => void;
 }
 
-/** Returns false if the message is refused, in whole or from some batch on. Throws what `Trust` throws. */
+/**
+ * Returns false if the message is refused. The batches before the one that caused this stay applied. Throws `Malformed`
+ * for an invalid message, and whatever the checks of `Trust` throw.
+ */
 export function receiveUpload(parts: UploadParts, message: Upload): boolean {
   const { core, link, trust, take, complete } = parts;
   const { engine } = core;
   const refuse = (what: string): false => {
     core.count(`refused: ${what}`);
-    // A budget recovers, but a record may never be valid.
+    // A budget recovers with time, so `postponed` tells the leaf to keep retrying. A refused record may never become
+    // valid, so the leaf gets no such message, and falls back to anti-entropy in the end (backoff.ts).
     return what !== 'record' && sendPostponed(core, link, new Clock());
   };
+  // The leaf sent this message before it had seen the acknowledgement of the last refused one.
   if (message.acked < link.refused) return false;
   checkWeight(message.records, trust.causalContextBytesMax);
   const { batches, copiedBytes, shortened } = readBatches(message);
@@ -58,7 +70,9 @@ export function receiveUpload(parts: UploadParts, message: Upload): boolean {
   const isOneOfMany = batches.length > 1;
   return batches.every((batch, index) => {
     const { actor, from, to, isSplit } = batch;
-    // This only asks whether another member has events of the actor, which may be unknown here (upload.ts).
+    // A message with just an empty split batch is a question: does another member have more events of this actor? The
+    // leaf asks that at a gap in its history (upload.ts). The checks below are skipped, because the actor may be
+    // unknown here.
     if (isSplit && batch.records.length === 0 && !isOneOfMany) return take(batch, seen, false);
     const records = batch.records.map((each) => (each.isPartial ? withChainContext(each) : each));
     later.remove(actor, 1, to);
@@ -66,25 +80,30 @@ export function receiveUpload(parts: UploadParts, message: Upload): boolean {
     if (!trust.isWithinBudget(records)) return refuse('large record changed too often');
     if (!batch.records.every((each) => trust.mayKeep(each, heldCount, covered, shortened.get(each))))
       return refuse('record');
-    // Each batch stores its own copy of what the leaf had seen. As in any message, one copy is free.
+    // Each batch stores the dots that the leaf has and this member lacks as causal context. Any message may store one
+    // such copy for free, so only the further batches are charged to the leaf's budget.
     if (index > 0 && link.rewrites?.chargeForCopy(seen.ahead.intervalCount) === false)
       return refuse('too many causal contexts');
     if (trust.recordsWithinBudget(records, seen.ahead).length < records.length)
       return sendPostponed(core, link, new Clock());
     const range = new Clock();
     range.add(actor, from, to);
-    // The first event of an actor writes the node record that makes it the leaf's own.
+    // A leaf may upload only its own events. An actor's event 1 writes the node record that makes the actor the leaf's
+    // own. So a batch that starts there can be checked only after it is taken.
     if (from > 1 && link.rights?.ownOf(range).isEmpty) return false;
     checkNewRange(engine.clock, actor, from);
     if (!take({ ...batch, records }, seen, isOneOfMany)) return false;
     link.rights?.checkOwn(range);
-    // The other events of the batch were replaced within it.
+    // Events that were overwritten within the batch are in none of its records, but the clock must have them too.
     if (!isSplit && !engine.clock.contains(range)) complete(range, isOneOfMany);
     return true;
   });
 }
 
-/** Tells a leaf that the batch with these events has no verdict yet, and which members that waits for. */
+/**
+ * Tells a leaf that the batch with these events is postponed, and which members this one is waiting for. Both may be
+ * empty. A leaf of a release that cannot read the message gets none. Always returns false, for the caller to pass on.
+ */
 export function sendPostponed(core: Core, link: Link, events: Clock, members: readonly string[] = []): false {
   const fields = { dots: encodeClock(events), members: writeIds(members, LINKED_MAX) };
   if (link.info?.keepsRefusals) link.send({ type: 'postponed', shard: core.engine.shard, ...fields }, core.batch());

@@ -1,10 +1,17 @@
 /**
- * Remembers which events a leaf has sent without their history to a member with rules. The overwritten ones among them
- * enter the member's clock without a verdict, so no quorum may confirm them:
+ * Remembers which of a leaf's events may have entered a member's clock without being validated by its write rules.
  *
- *     title = "A" (never sent), title = "B" (refused)      the old title returns, and no notice names "A"
+ * That happens when events are sent without their history: after an overflow (history.ts), or while the upload is off
+ * (upload.ts). The member then never sees the events that were overwritten on the leaf:
  *
- *     s j → dots      at most one range for each of the leaf's actors
+ *     title = 'A' (dot a7)      overwritten by a8, and never sent
+ *     title = 'B' (dot a8)      refused, so the member restores the title from before a7
+ *
+ * The member's clock now has a7, and no notice of a refusal names it. By the usual test, a7 would count as accepted,
+ * although its value is on no member. So no write quorum may confirm such an event
+ * (src/core/replica/outcomes/outcomes.ts).
+ *
+ *     s j → dots      one range for each of the leaf's actors, so it may include events that were validated
  */
 import { Writer } from '../../../../crdts/encoding/bytes.ts';
 import { Clock, clockOf } from '../../../../crdts/causality/clock.ts';
@@ -26,7 +33,7 @@ export class Unjudged {
     this.#ranges = readChecksummed(engine.store.get(UNJUDGED), (reader) => Clock.read(reader)) ?? new Clock();
   }
 
-  /** Call before these events are sent. Only this leaf's count. */
+  /** Call before these events are sent without their history. The events of other writers are ignored. */
   add(events: Clock): void {
     const ranges = new Clock();
     for (const each of [this.#ranges, events])
@@ -40,7 +47,11 @@ export class Unjudged {
     this.#engine.store.put(UNJUDGED, withChecksum(writer.finish()));
   }
 
-  /** Returns those of `dots` that may have no verdict. */
+  /**
+   * Returns those of `dots` that may never have been validated. An event that is still in its record is not among them,
+   * because it is sent with that record. If the dot index is corrupt, all of `dots` within the stored ranges are
+   * returned.
+   */
   among(dots: Clock): Clock {
     const sent = dots.intersect(this.#ranges);
     try {

@@ -1,16 +1,36 @@
 /**
- * Sends a leaf's own writes to one member as whole batches, in the order of writing. Decision 26
- * explains why: a push or a round sends only what has survived, so a member could neither judge an overwritten write nor
- * keep a batch whole if the device is lost.
+ * Sends a leaf's own writes to a member as whole batches, in the order in which they were written. A *leaf* is a
+ * replica on a user's device. A *member* is a server, which may validate the leaf's writes against write rules. A
+ * *batch* is the events of one atomic write. Each link from a leaf to a member has one `Upload`.
+ *
+ * Pushes and anti-entropy rounds send state: only the values that have survived. That is enough to converge, but not to
+ * validate. Suppose that a leaf with the actor a writes two batches while it is offline:
+ *
+ *     batch 1    insert a task: id = 't1' (dot a7), title = 'Tea' (dot a8)
+ *     batch 2    rename it:     title = '' (dot a9, which replaces a8)
+ *
+ * A round would send only a7 and a9. A rule that demands a title would see a task without one, and the user would lose
+ * the whole task. An upload sends batch 1 with 'Tea', which the leaf has kept in its *history* (history.ts), and then
+ * batch 2. The member accepts the insert and refuses only the rename. And if the device is lost during the upload, the
+ * member has each batch whole or not at all. docs/internals/decisions/0026-write-rules.md has the alternatives.
+ *
+ * A member can refuse two things. When its rules refuse a *batch*, that is final: the member reverts the batch with
+ * compensating writes, tells the leaf in a *notice*, and acknowledges the message as usual. When it refuses a
+ * *message*, it cannot take some batch yet, and the leaf must send it again. The states are about the second kind:
  *
  *     sending ──the member refuses a message──▶ refused ──nothing is in flight──▶ sending, after a pause
  *        │                                         └──20 s of unexplained refusals──▶ off
- *        └──a gap in the history, or a batch that is too large──▶ off ──the member has all own events──▶ sending
+ *        └──a gap in the history, or a batch that is too large──▶ off
+ *     off ──the member has all of the leaf's events──▶ sending
  *
- * While it is off, and to a member of an earlier release, pushes and rounds send the leaf's writes. Rules may then decide
- * differently, so no outage turns it off.
+ * While the upload is off, or if the member's release cannot read uploads, pushes and rounds send the leaf's writes.
+ * The rules may then decide differently, as above. So an outage never turns the upload off, however long it lasts.
  *
- * ⚑ upload-first: otherwise pushes and rounds wait until all batches are sent, because any record may show a later one.
+ * ⚑ upload-first: while the upload is on, pushes and rounds wait until all batches are sent. They send the current
+ * state of records, so they could deliver part of a later batch before the earlier ones.
+ *
+ * batch-reader.ts rebuilds the batches, format.ts encodes them, and receive.ts applies them on the member. backoff.ts
+ * times the retries, and turn.ts chooses among several members.
  */
 import { Clock, clockOf, dotsOf } from '../../../../crdts/causality/clock.ts';
 import type { Dot } from '../../../../crdts/causality/dot.ts';
@@ -30,18 +50,27 @@ import { type History, WITHHELD_PATH } from './history.ts';
 import { Turn, UPLOAD_STALL_MS } from './turn.ts';
 import { type Wait, waitFor } from './wait.ts';
 
-/** The time that a member needs to judge a full burst. Bursts that came faster would queue there, and hold up its other users. */
+/**
+ * The time that a member needs to validate a full burst, which is `BATCHES_MAX` batches. If bursts came faster, they
+ * would queue on the member and delay its other users.
+ */
 const BURST_MS = 50;
-/** A batch has at most 8 MiB, but its records may forward large values of others. A round sends those in portions. */
+/**
+ * The limit on the records of one message. A batch has at most 8 MiB, but its records may also carry large values of
+ * other writers. Beyond this limit the upload turns off, because a round can send such records in portions.
+ */
 const BYTES_MAX = MESSAGE_BYTES_MAX / 2;
 
-/** What the uploads to all members share. */
+/** What a leaf's uploads share across all its links. */
 export interface Uploads {
   readonly history: History;
   readonly features: UploadFeatures;
-  /** See src/core/replica/outcomes/outcomes.ts. */
+  /**
+   * Tells whether earlier batches were refused or withheld, and whether a member may still send a notice
+   * (src/core/replica/outcomes/outcomes.ts).
+   */
   readonly outcomes: { isHandedBack(dots: Clock): boolean; awaitsRefusal(member: string): boolean };
-  /** The link to the member that judges the leaf's writes. */
+  /** The link to the member that currently validates the leaf's writes (turn.ts). */
   validatingLink: Link | null;
 }
 
@@ -63,7 +92,10 @@ interface Gap extends Wait {
 }
 
 export class Upload {
-  /** When `advance` next has work, if it has returned false. */
+  /**
+   * If `advance` has returned false: the monotonic time at which to call it again. Infinity means that it waits for an
+   * event, such as an acknowledgement.
+   */
   dueMs = Infinity;
   readonly #core: Core;
   readonly #link: Link;
@@ -73,15 +105,22 @@ export class Upload {
   readonly #backoff: Backoff;
   readonly #turn: Turn;
   #state = FROM_FIRST_LACKING;
-  /** The latest gap. It outlasts a change of state, so that the wait at one gap does not start again after a refusal. */
+  /** The latest gap. It outlasts a change of state, so that a refusal does not restart the wait at that gap. */
   #gap: Gap | null = null;
-  /** Whether a batch was sent that the member refuses even without rules. */
+  /**
+   * True once this link has sent a batch that even a member without rules refuses: one that is split, or that depends
+   * on a refused batch (format.ts). From then on, the leaf cannot assume that this member accepts everything.
+   */
   #hasForcedRefusal = false;
-  /** The batches of the current *burst*: the messages that follow each other without a pause. */
+  /** The number of batches in the current *burst*, which is a series of messages sent without a pause. */
   #burstCount = 0;
-  /** The next burst waits until this time, unless the last one is acknowledged before. */
+  /**
+   * The time by which the member should have validated the last full burst. The next burst waits until then, unless the
+   * acknowledgement comes earlier.
+   */
   #burstJudgedMs = 0;
 
+  /** `onSent` is called with the path of each uploaded record, so that the sender does not push that record too. */
   constructor(core: Core, link: Link, outbox: Outbox, uploads: Uploads, onSent: (path: Path) => void) {
     this.#core = core;
     this.#link = link;
@@ -92,15 +131,19 @@ export class Upload {
     this.#turn = new Turn(core, link, uploads);
   }
 
-  /** Whether the leaf's own writes go this way. */
+  /** Whether the leaf's own writes travel as uploads on this link, instead of in pushes and rounds. */
   get isOn(): boolean {
     return this.#link.info?.readsUploads === true && this.#state.type !== 'off';
   }
 
-  /** Sends what it can. Returns true if pushes and rounds may go on. Throws `RecordDamaged`. */
+  /**
+   * Sends at most one message. Returns true if pushes and rounds may send, because all batches are sent or the upload
+   * is off. Otherwise it sets `dueMs`. Throws `RecordDamaged` if it reads a corrupt record.
+   */
   advance(nowMs: number): boolean {
     const { peer, info } = this.#link;
     const isDone = this.#advance(nowMs);
+    // A round will send these events without their history, so the rules will never see the overwritten ones.
     if (this.#state.type === 'off' && info?.appliesRules === true) this.#uploads.history.unjudged.add(peer.behind);
     return isDone;
   }
@@ -143,14 +186,15 @@ export class Upload {
     }
     this.dueMs = Math.max(this.#backoff.untilMs, this.#turn.request(first, nowMs));
     if (nowMs < this.dueMs) return false;
-    // As with pushes, writes are collected while the last ones are in flight.
+    // Like a push, a message may have to wait while earlier ones are in flight. The writes that are made in the
+    // meantime then share one message.
     this.dueMs = outbox.hasPush ? Math.max(outbox.pushMs, this.#burstJudgedMs) : outbox.pushMs;
     if (nowMs < this.dueMs) return false;
     this.dueMs = Infinity;
     return this.#send(first, nowMs);
   }
 
-  /** The member has refused a message. */
+  /** Call when the member has acknowledged a message as refused. */
   refused(): void {
     if (this.isOn) this.#state = { type: 'refused' };
     if (this.#gap !== null) this.#gap.isAsked = false;
@@ -164,7 +208,7 @@ export class Upload {
     return true;
   }
 
-  /** Sends one message. Returns true if nothing is left to send. */
+  /** Fills one message with the batches from the event `first` on, and sends it. The result is that of `advance`. */
   #send(first: Dot, nowMs: number): boolean {
     const link = this.#link;
     const { history } = this.#uploads;
@@ -174,8 +218,11 @@ export class Upload {
     let position = first;
     let isGap = false;
     while (!reader.isSpent) {
+      // Rules must see each batch as it was written. For a member without rules, successive batches are merged.
       const batch = reader.next(link.info?.appliesRules === true ? 0 : Math.max(1, recordsBytes - writer.byteCount));
       isGap = batch === 'gap';
+      // A batch without records is skipped, unless it is whole and has events that the history has dropped. The member
+      // learns of those events only from the batch's range of dots.
       if (
         typeof batch === 'object' &&
         (batch.records.length > 0 || (!batch.isSplit && reader.dropped.max(batch.actor) >= batch.from))
@@ -198,7 +245,11 @@ export class Upload {
     return isLast;
   }
 
-  /** A dependent batch waits for the earlier outcomes, and is marked if it must be refused. Returns null while it waits. */
+  /**
+   * Handles a batch that depends on earlier ones, as an undo does (dependencies.ts). Returns the batch with
+   * `dependsOnRefused` if an earlier one was refused or withheld, and null if it must wait to learn that. Any other
+   * batch is returned unchanged. `writer` has the batches that precede it in the same message.
+   */
   #withDependencyOutcome(batch: Batch, writer: BatchWriter): Batch | null {
     const { history, outcomes } = this.#uploads;
     const { info, peer } = this.#link;
@@ -208,13 +259,16 @@ export class Upload {
     if (outcomes.isHandedBack(earlier)) return { ...batch, dependsOnRefused: true };
     const isLacking = !peer.contains(earlier);
     const mayRefuse = info?.appliesRules === true || this.#hasForcedRefusal;
+    // The earlier batch may be in this message or in flight, and the member could still refuse it.
     if (mayRefuse && isLacking && (writer.batches.length > 0 || !this.#outbox.isEmpty)) return null;
     if (outcomes.awaitsRefusal(info?.node ?? '')) return null;
-    // A write-off needs the later batches to arrive, so this one cannot wait for that outcome.
+    // A withheld event gets its outcome only when the leaf discards it (withholding.ts), and that requires the later
+    // batches to arrive. Waiting for that outcome would be a deadlock, so the leaf looks at the events themselves.
     const isWithheld = isLacking && [...dotsOf(earlier)].some((dot) => this.#isWithheld(dot));
     return isWithheld ? { ...batch, dependsOnRefused: true } : batch;
   }
 
+  /** Whether the event is *withheld*: the member lacks it, and the leaf has lost the permission to send it. */
   #isWithheld(dot: Dot): boolean {
     if (this.#link.peer.has(dot.actor, dot.n)) return false;
     const path =
@@ -223,8 +277,13 @@ export class Upload {
   }
 
   /**
-   * The history lacks events that this member needs. If another member has them, they must come from there. The leaf asks
-   * with a split batch without records, which a member takes only once all others are known to lack its events.
+   * Handles a *gap*: the member lacks the event at `position`, and the leaf no longer has it. For example, the leaf may
+   * have uploaded the event to another member, and since overwritten and forgotten it. The result is that of `advance`.
+   *
+   * For a member without rules, the upload turns off at once. A member with rules should get the missing events from
+   * the member that has validated them, so the leaf first waits for `UPLOAD_STALL_MS`. If another member may have them,
+   * the leaf then asks, by sending a split batch without records. The member postpones that batch until it knows that
+   * no other member has further events of the actor. Only then does the upload turn off.
    */
   #atGap(position: Dot, nowMs: number): boolean {
     const { history, outcomes } = this.#uploads;
@@ -235,7 +294,8 @@ export class Upload {
       this.dueMs = this.#backoff.pauseBriefly(nowMs);
     else if (isJudged && mayBeSent && !gap.isAsked) {
       const { actor } = position;
-      // A member of an earlier release closes the link if an actor's first batch lacks the node record.
+      // An actor's event 1 writes the leaf's node record. A member of an earlier release closes the link if a batch
+      // starts at event 1 and lacks that record, so the question starts at event 2 at the earliest.
       const from = Math.max(2, position.n);
       const to = Math.max(from, history.runs.allFrom(position).max(actor));
       const writer = new BatchWriter(0);
@@ -246,13 +306,22 @@ export class Upload {
     return false;
   }
 
-  /** ⚑ upload-later: a member cannot tell the order of actors, so one message passes over no events between two. */
+  /**
+   * Whether a batch may follow `last` in the same message.
+   *
+   * ⚑ upload-later: the member must know which of the leaf's events come after each batch. Within one actor, the event
+   * numbers tell it. But it does not know the order of the leaf's actors. So a message may change to another actor only
+   * if it skips no event between the two batches.
+   */
   #mayFollow(last: Batch | undefined, { actor, from }: Batch): boolean {
     if (last === undefined || last.actor === actor) return true;
     return from === 1 && this.#uploads.history.runs.firstFrom({ actor: last.actor, n: last.to + 1 })?.actor === actor;
   }
 
-  /** Returns false if the message is too large. */
+  /**
+   * Sends the batches in `writer`. `isLast` says that no batch is left after them. Returns false, and sends nothing, if
+   * the message is too large.
+   */
   #sendMessage(writer: BatchWriter, isLast: boolean, nowMs: number): boolean {
     const packed = writer.finish();
     if (packed.records.length > BYTES_MAX) return false;
@@ -274,7 +343,9 @@ export class Upload {
       ...(this.#core.authorWait()?.awaitsAuthors(this.#link) && { awaitsAuthors: true as const }),
     } as const;
     this.#burstCount = (this.#outbox.isEmpty ? 0 : this.#burstCount) + writer.batches.length;
-    // A member judges all that has arrived before it serves anyone else, and a window holds thousands of keystrokes.
+    // A member validates everything that has arrived before it serves anyone else, and the send window has room for
+    // thousands of small batches. So the leaf ends a burst after `BATCHES_MAX` of them. The last message of a burst
+    // counts as a push, which makes the next message wait.
     const isBurstFull = this.#link.info?.appliesRules === true && this.#burstCount >= BATCHES_MAX;
     if (isBurstFull) this.#burstJudgedMs = nowMs + BURST_MS;
     if (isLast || isBurstFull) this.#burstCount = 0;
@@ -284,8 +355,9 @@ export class Upload {
   }
 
   /**
-   * On a LAN, compressing takes longer than sending. Values of other writers stay plain, so that the message's size does not tell
-   * them what this user has written (src/core/protocol/compression.ts).
+   * Only messages on a distant link are compressed, because on a LAN compressing takes longer than sending. A message
+   * with a value of another writer is never compressed. That writer could otherwise plant a guess, and learn from the
+   * message's size whether it resembles what this user has written (src/core/protocol/compression.ts).
    */
   #mayCompress(batches: readonly Batch[]): boolean {
     const { info, queue } = this.#link;
