@@ -92,16 +92,16 @@ function raise(amounts: Map<string, bigint>, name: string, amount: bigint): void
 
 const amountIn = ({ total }: Generation): bigint => positive(total);
 
-const balanceIn = ({ balances }: Generation, holder: string): bigint => balances.get(holder) ?? 0n;
+const balanceIn = ({ balances }: Generation, shareholder: string): bigint => balances.get(shareholder) ?? 0n;
 
-const debtIn = (generation: Generation, holder: string): bigint => positive(-balanceIn(generation, holder));
+const debtIn = (generation: Generation, shareholder: string): bigint => positive(-balanceIn(generation, shareholder));
 
 /**
  * While a debt is unpaid, the other balances add up to more than there is. With the balances 5 and −2, only 3 are left.
  * So a share is limited to the amount of its generation.
  */
-const shareIn = (generation: Generation, holder: string): bigint =>
-  least(positive(balanceIn(generation, holder)), amountIn(generation));
+const shareIn = (generation: Generation, shareholder: string): bigint =>
+  least(positive(balanceIn(generation, shareholder)), amountIn(generation));
 
 /** What can be known about a stock without its shares. See `Ledger.totalsWith`. */
 export type Totals = Pick<Ledger, 'exists' | 'amount' | 'happened' | 'allowsShortfall'>;
@@ -283,28 +283,28 @@ export class Ledger {
 
   /** The holders that have a share, a debt or a paid debt in an open generation, sorted. */
   get holders(): string[] {
-    const holders = this.#open.flatMap(({ balances, paid }) => [...balances.keys(), ...paid.keys()]);
-    return [...new Set(holders)].sort();
+    const shareholders = this.#open.flatMap(({ balances, paid }) => [...balances.keys(), ...paid.keys()]);
+    return [...new Set(shareholders)].sort();
   }
 
   /** If the stock is deleted: the holders that have a share of any of its generations, sorted. Otherwise none. */
-  get formerHolders(): string[] {
+  get formerShareholders(): string[] {
     if (this.exists) return [];
-    const holders = [...this.#generations.values()].flatMap((generation) =>
-      [...generation.balances.keys()].filter((holder) => shareIn(generation, holder) > 0n),
+    const shareholders = [...this.#generations.values()].flatMap((generation) =>
+      [...generation.balances.keys()].filter((shareholder) => shareIn(generation, shareholder) > 0n),
     );
-    return [...new Set(holders)].sort();
+    return [...new Set(shareholders)].sort();
   }
 
   /** Returns what this holder may take or give. */
-  shareOf(holder: string): bigint {
+  shareOf(shareholder: string): bigint {
     this.#charges ??= this.#computeCharges();
-    const charge = this.#charges.get(holder) ?? 0n;
-    return least(this.#shareBeforeCharge(holder) - charge, this.amount);
+    const charge = this.#charges.get(shareholder) ?? 0n;
+    return least(this.#shareBeforeCharge(shareholder) - charge, this.amount);
   }
 
-  #shareBeforeCharge(holder: string): bigint {
-    return sumOf(this.#open.map((generation) => shareIn(generation, holder)));
+  #shareBeforeCharge(shareholder: string): bigint {
+    return sumOf(this.#open.map((generation) => shareIn(generation, shareholder)));
   }
 
   /**
@@ -320,9 +320,9 @@ export class Ledger {
     if (this.amount === 0n) return charges;
     let uncharged = sumOf(this.#open.map(amountIn)) - this.#net;
     if (uncharged === 0n) return charges;
-    for (const holder of this.holders) {
-      const charge = least(uncharged, this.#shareBeforeCharge(holder));
-      raise(charges, holder, charge);
+    for (const shareholder of this.holders) {
+      const charge = least(uncharged, this.#shareBeforeCharge(shareholder));
+      raise(charges, shareholder, charge);
       uncharged -= charge;
     }
     return charges;
@@ -332,46 +332,46 @@ export class Ledger {
    * Returns how far this holder's balances in the open generations are below zero. The debt is real only if the replica
    * has all causes of the holder's events, because a take may arrive before the gift that allowed it.
    */
-  debtOf(holder: string): bigint {
-    return sumOf(this.#open.map((generation) => debtIn(generation, holder)));
+  debtOf(shareholder: string): bigint {
+    return sumOf(this.#open.map((generation) => debtIn(generation, shareholder)));
   }
 
   /** Returns what this holder can put towards the debts of others. Unlike its share, that is not limited by the amount. */
-  creditOf(holder: string): bigint {
-    return sumOf(this.#open.map((generation) => positive(balanceIn(generation, holder))));
+  creditOf(shareholder: string): bigint {
+    return sumOf(this.#open.map((generation) => positive(balanceIn(generation, shareholder))));
   }
 
   /**
    * Returns what this holder has spent beyond its share, and how much of that others have not paid. Generations that allow
    * a shortfall are left out, because debts are normal there.
    */
-  overdraftOf(holder: string): { readonly total: bigint; readonly unpaid: bigint } {
+  overdraftOf(shareholder: string): { readonly total: bigint; readonly unpaid: bigint } {
     const strict = this.#open.filter(({ allowsShortfall }) => !allowsShortfall);
-    const unpaid = sumOf(strict.map((generation) => debtIn(generation, holder)));
-    const paid = sumOf(strict.map((generation) => generation.paid.get(holder) ?? 0n));
+    const unpaid = sumOf(strict.map((generation) => debtIn(generation, shareholder)));
+    const paid = sumOf(strict.map((generation) => generation.paid.get(shareholder) ?? 0n));
     return { total: unpaid + paid, unpaid };
   }
 
   /** Whether this holder has a positive balance in any generation, open or closed. */
-  isHeldBy(holder: string): boolean {
-    return [...this.#generations.values()].some((generation) => balanceIn(generation, holder) > 0n);
+  isHeldBy(shareholder: string): boolean {
+    return [...this.#generations.values()].some((generation) => balanceIn(generation, shareholder) > 0n);
   }
 
   /** Returns the holder's balance in one generation, open or closed. It is negative if the holder is in debt. */
-  balanceOf(holder: string, generation: number): bigint {
-    return this.#generations.get(generation)?.balances.get(holder) ?? 0n;
+  balanceOf(shareholder: string, generation: number): bigint {
+    return this.#generations.get(generation)?.balances.get(shareholder) ?? 0n;
   }
 
   /** Returns the paths of the lines by which others have raised this holder's share, in path order. */
-  giftsTo(holder: string): Path[] {
-    return [...(this.#gifts.get(holder) ?? [])].sort();
+  giftsTo(shareholder: string): Path[] {
+    return [...(this.#gifts.get(shareholder) ?? [])].sort();
   }
 
   /** Returns the holders whose shares this holder has reclaimed. Only members do that. */
-  reclaimedBy(holder: string): string[] {
+  reclaimedBy(shareholder: string): string[] {
     const lines = Array.from(this.#lines.values(), ({ line }) => line);
     return lines.flatMap(({ writer, sign, other }) =>
-      writer === holder && sign === '<' && other !== holder ? other : [],
+      writer === shareholder && sign === '<' && other !== shareholder ? other : [],
     );
   }
 
@@ -394,8 +394,8 @@ export class Ledger {
   }
 
   /** Returns the sum of all lines that this holder has written, of whatever kind. */
-  writtenBy(holder: string): bigint {
-    return this.#sums.get(holder) ?? 0n;
+  writtenBy(shareholder: string): bigint {
+    return this.#sums.get(shareholder) ?? 0n;
   }
 
   /** Returns the sum of the gifts from one holder to another. Additions to the receiver's share do not count. */
@@ -513,18 +513,18 @@ export class Ledger {
    * Returns the error for a holder that wants more than its share: `SoldOut` if the whole stock is too small, and otherwise
    * `ShareTooSmall`. With `isFenced`, the holder may use none of its share.
    */
-  shortage(holder: string, wanted: number, isFenced = false): HearsayError {
+  shortage(shareholder: string, wanted: number, isFenced = false): HearsayError {
     const left = Number(this.amount);
-    const share = isFenced ? 0 : Number(this.shareOf(holder));
+    const share = isFenced ? 0 : Number(this.shareOf(shareholder));
     const facts = { ...placeOfStock(this.#map), wanted, left, share };
     const start = `Cannot take ${wanted} of ${nameOf(this.#map)}`;
     const state = this.exists ? `has ${left} left` : 'does not exist';
     if (left < wanted) return new HearsayError('SoldOut', `${start}: the stock ${state}.`, facts);
-    const holders = this.holders.filter((each) => each !== holder && this.shareOf(each) > 0n);
+    const shareholders = this.holders.filter((each) => each !== shareholder && this.shareOf(each) > 0n);
     const why = isFenced
       ? 'this replica must catch up with a member before it uses its share.'
       : `this replica's share is ${share}. Other replicas hold the other ${left - share}.`;
-    return new HearsayError('ShareTooSmall', `${start}: ${why}`, { ...facts, holders });
+    return new HearsayError('ShareTooSmall', `${start}: ${why}`, { ...facts, holders: shareholders });
   }
 
   /** Returns the edit that raises the line by `amount`. */

@@ -42,12 +42,12 @@ export interface Line {
 }
 
 /** Whether this can name a holder: 1 to 32 hexadecimal digits in lower case, such as a node id. */
-export const isHolder = (id: unknown): id is string => typeof id === 'string' && /^[0-9a-f]{1,32}$/.test(id);
+export const isShareholder = (id: unknown): id is string => typeof id === 'string' && /^[0-9a-f]{1,32}$/.test(id);
 
 /** The length of the id of a carrier, which holds an amount while it moves to another space. A node id has 32 digits. */
 export const CARRIER_DIGITS = 24;
 
-export const isCarrier = (holder: string): boolean => holder.length === CARRIER_DIGITS;
+export const isCarrier = (shareholder: string): boolean => shareholder.length === CARRIER_DIGITS;
 
 export const isStockField = (name: string): boolean => name.startsWith(FIELDS);
 

@@ -4,7 +4,7 @@ import { HearsayError } from '../errors/error.ts';
 import type { Completion, Host, ReserveOptions, StockKeeper } from '../handles/host.ts';
 import type { Path } from '../encoding/path.ts';
 import { checkedAmount, Ledger } from './stock-ledger.ts';
-import { isHolder } from './stock-path.ts';
+import { isShareholder } from './stock-path.ts';
 
 export interface TakeOptions {
   /**
@@ -128,7 +128,7 @@ export class StockHandle<W> extends Opaque {
    * `SoldOut`, `ShareTooSmall`, `InvalidAmount`, `InvalidOption`.
    */
   give(holder: string, amount: number): W {
-    if (!isHolder(holder))
+    if (!isShareholder(holder))
       throw new HearsayError('InvalidOption', `${String(holder)} is not the id of a holder.`, { option: 'holder' });
     const writer = this.#writer;
     return this.#host.write(this.#spendable(amount).give(writer, amount, holder));

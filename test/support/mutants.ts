@@ -1401,7 +1401,7 @@ export const MUTANTS: readonly Mutant[] = [
     profile: 'stocks',
     patches: [
       patch(
-        'src/core/replica/stock/wants.ts',
+        'src/core/replica/stock/escrow-requests.ts',
         'this.#countRelayed(link, 1);',
         "if (core.role === 'member') return;\n    this.#countRelayed(link, 1);",
       ),

@@ -10,15 +10,15 @@ import type { Intent } from './intent.ts';
 
 /** Returns undefined if the share covers the order. */
 export function shortageOf(intents: readonly Intent[], keeper: ShareKeeper): Refusal | undefined {
-  const { holder } = keeper;
+  const { shareholder } = keeper;
   const spent = new Map<string, { readonly map: Path; readonly generation: number; amount: number }>();
   for (const intent of intents) {
     const record = 'amount' in intent ? stockRecordAt(intent.path) : null;
     if (!record?.line || !('amount' in intent)) continue;
     const { map, generation, line } = record;
     // The device has had another id since the tab decided.
-    if (line.writer !== holder)
-      return new Refusal(intent.path, keeper.ledgerOf(map).shortage(holder, intent.amount, true));
+    if (line.writer !== shareholder)
+      return new Refusal(intent.path, keeper.ledgerOf(map).shortage(shareholder, intent.amount, true));
     const sum = spent.get(map + generation) ?? { map, generation, amount: 0 };
     spent.set(map + generation, sum);
     // A take that has already happened needs no share, so its two lines cancel out.
@@ -27,8 +27,8 @@ export function shortageOf(intents: readonly Intent[], keeper: ShareKeeper): Ref
   }
   for (const { map, generation, amount } of spent.values()) {
     const [ledger, isFenced] = [keeper.ledgerOf(map), keeper.isFenced(map)];
-    if (amount > 0 && (isFenced || amount > ledger.balanceOf(holder, generation)))
-      return new Refusal(map, ledger.shortage(holder, amount, isFenced));
+    if (amount > 0 && (isFenced || amount > ledger.balanceOf(shareholder, generation)))
+      return new Refusal(map, ledger.shortage(shareholder, amount, isFenced));
   }
   return undefined;
 }

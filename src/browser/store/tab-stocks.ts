@@ -3,7 +3,7 @@ import type { ReserveOptions } from '../../../crdts/handles/host.ts';
 import type { Path } from '../../../crdts/encoding/path.ts';
 import type { Ledger } from '../../../crdts/stocks/stock-ledger.ts';
 import type { FetchOptions, SpaceStocks } from '../../api/store/space/taking.ts';
-import type { Need } from '../../core/replica/stock/wants.ts';
+import type { Need } from '../../core/replica/stock/escrow-requests.ts';
 import type { WaitOptions } from '../../platform/system/waiters.ts';
 import type { LeaderCalls } from './leader-calls.ts';
 

@@ -493,7 +493,7 @@ export interface Linked {
   readonly members: Uint8Array;
 }
 
-/** Asks for a share of a stock (src/core/replica/stock/wants.ts). */
+/** Asks for a share of a stock (src/core/replica/stock/escrow-requests.ts). */
 export interface Want {
   readonly type: 'want';
   readonly shard: number;

@@ -165,9 +165,9 @@ function handle(parts: Components, peer: Peer, message: Message, number: number,
     case 'want':
       if (link.state !== 'ready')
         throw new HearsayError('AskExpected', 'A request arrived before clocks were compared.');
-      return parts.stocks.wants.asked(link, message, now);
+      return parts.stocks.requests.received(link, message, now);
     case 'gave':
-      return parts.stocks.asks.answered(link, message);
+      return parts.stocks.rpcs.answered(link, message);
     case 'reclaim':
       checkIsMember(link);
       return parts.stocks.reclaims?.asked(link, message);

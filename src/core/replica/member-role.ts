@@ -55,7 +55,7 @@ import { Rules, type RulesParts } from './rules/rules.ts';
 import { StockAudits } from './stock/audits.ts';
 import { Balancer } from './stock/balancer.ts';
 import { HappenedTakes } from './stock/happened-takes.ts';
-import { HolderAsks } from './stock/holder-asks.ts';
+import { ShareholderRpcs } from './stock/shareholder-rpcs.ts';
 import type { MemberStocks } from './stock/keeper.ts';
 import { Reclaims } from './stock/reclaims.ts';
 import { Stopping } from './stock/stopping.ts';
@@ -141,7 +141,7 @@ export class MemberRole implements RoleHooks {
     this.stocks = {
       audits: new StockAudits(shares),
       balancer: new Balancer(shares),
-      holderAsks: new HolderAsks(shares, keeper.asks),
+      shareholderRpcs: new ShareholderRpcs(shares, keeper.rpcs),
       reclaims: new Reclaims(shares),
       stopping: new Stopping(shares, keeper.reviews),
     };

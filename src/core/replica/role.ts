@@ -54,7 +54,7 @@ export interface RoleParts {
   readonly hash: (bytes: Uint8Array) => Uint8Array;
   readonly links: Links;
   readonly shares: Shares;
-  readonly keeper: Pick<ShareKeeper, 'asks' | 'reviews'>;
+  readonly keeper: Pick<ShareKeeper, 'rpcs' | 'reviews'>;
   readonly tombstones: Tombstones;
   readonly writing: Writing;
   /** Null on a member. */

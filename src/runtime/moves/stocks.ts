@@ -28,7 +28,7 @@ import { generationAt } from '../../../crdts/stocks/stock-records.ts';
 import { counterValue } from '../../../crdts/types/counter.ts';
 import { registerConflicts, removeRecord, setRegister } from '../../../crdts/types/register.ts';
 import { MOVE_NOTES } from '../../core/replica/data/expiry.ts';
-import type { Need } from '../../core/replica/stock/wants.ts';
+import type { Need } from '../../core/replica/stock/escrow-requests.ts';
 import { hashOf } from '../files/records.ts';
 import type { ConflictOptions, SourceRecord } from './plan.ts';
 

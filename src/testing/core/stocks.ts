@@ -87,7 +87,7 @@ export class Stocks {
     const host: Host<void> = {
       ...writes.hostOf(node),
       stocks: {
-        holder: keeper.holder,
+        holder: keeper.shareholder,
         receiver: () => keeper.receiver(),
         ledgerOf: (map) => keeper.ledgerOf(map),
         isFenced: (map) => keeper.isFenced(map),
@@ -180,8 +180,8 @@ export class Stocks {
     const now = this.#processes.now(node);
     const timeoutMs = Math.max(1, since.monoMs + TAKE_MS - now.monoMs);
     const options = { sinceMs: since.wallMs, timeoutMs, isReserving: call.how !== 'take' };
-    this.#withKeeper(node, ({ wants }) =>
-      wants.begin(id, [{ map: mapOf(call.at), amount: call.amount }], options, now),
+    this.#withKeeper(node, ({ requests }) =>
+      requests.begin(id, [{ map: mapOf(call.at), amount: call.amount }], options, now),
     );
   }
 
@@ -193,7 +193,7 @@ export class Stocks {
 
   #poll(id: string, wait: Wait): void {
     const { node, call } = wait;
-    const outcome = keeperOf(node).wants.holdIfReady(id, this.#processes.now(node));
+    const outcome = keeperOf(node).requests.holdIfReady(id, this.#processes.now(node));
     if (outcome === false) return;
     const { how, at, amount } = call;
     this.#parts.tell?.(
@@ -212,7 +212,7 @@ export class Stocks {
 
   #endWait(id: string, node: SimulatedNode): void {
     this.#waits.delete(id);
-    this.#withKeeper(node, ({ wants }) => wants.end(id));
+    this.#withKeeper(node, ({ requests }) => requests.end(id));
   }
 
   #reserve(node: SimulatedNode, { how, at, amount }: StockCall): void {

@@ -74,7 +74,7 @@ export class Writes {
       },
       get stocks() {
         const keeper = (node.core as Replica | null)?.stocks;
-        return { holder: keeper?.holder ?? node.id, isFenced: (map: Path) => keeper?.isFenced(map) === true };
+        return { holder: keeper?.shareholder ?? node.id, isFenced: (map: Path) => keeper?.isFenced(map) === true };
       },
       entries: (path) => engine.read(path).entries,
       *scan(start, end, reverse) {

@@ -85,7 +85,7 @@ const NOT_IN_PAGES = [
   'src/core/replica/stock/balancer.ts',
   'src/core/replica/stock/fair-shares.ts',
   'src/core/replica/stock/happened-takes.ts',
-  'src/core/replica/stock/holder-asks.ts',
+  'src/core/replica/stock/shareholder-rpcs.ts',
   'src/core/replica/stock/stopping.ts',
   'src/core/replica/trash/trash-notes.ts',
   'src/core/sync/second-hop.ts',

@@ -117,7 +117,7 @@ export function checkRestarts(
     return !replicas.has(holder) && !isCarrier(holder);
   };
   for (const item of items) {
-    const holders = new Ledger(host, mapOf(item)).formerHolders.filter(isDevice);
+    const holders = new Ledger(host, mapOf(item)).formerShareholders.filter(isDevice);
     if (holders.length === 0) continue;
     restartedStocks++;
     if (body['restartsStocks'] !== false) continue;

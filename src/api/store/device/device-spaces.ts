@@ -9,7 +9,7 @@ import { HearsayError, hasCode } from '../../../../crdts/errors/error.ts';
 import { grantIn } from '../../../core/cluster/space-grants.ts';
 import { checkSpaceName } from '../../../core/cluster/space-name.ts';
 import type { SpaceReturns } from '../../../core/replica/recovery/returns.ts';
-import type { Need } from '../../../core/replica/stock/wants.ts';
+import type { Need } from '../../../core/replica/stock/escrow-requests.ts';
 import { storeClosed } from '../../../platform/storage/refusals.ts';
 import { checkWait } from '../../../platform/system/checks.ts';
 import { type WaitOptions, Waiters } from '../../../platform/system/waiters.ts';

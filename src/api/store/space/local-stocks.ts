@@ -16,7 +16,7 @@ import type { Ledger } from '../../../../crdts/stocks/stock-ledger.ts';
 import { placeOfStock, stockPrefix } from '../../../../crdts/stocks/stock-path.ts';
 import type { ShareKeeper } from '../../../core/replica/stock/keeper.ts';
 import { clamped } from '../../../core/replica/stock/shares.ts';
-import type { Need } from '../../../core/replica/stock/wants.ts';
+import type { Need } from '../../../core/replica/stock/escrow-requests.ts';
 import { check, checkWait } from '../../../platform/system/checks.ts';
 import { Waiters } from '../../../platform/system/waiters.ts';
 import { QUORUM_TIMEOUT_MS } from '../../../runtime/node/limits.ts';
@@ -53,7 +53,7 @@ export class LocalStocks implements SpaceStocks {
   }
 
   get holder(): string {
-    return this.keeper.holder;
+    return this.keeper.shareholder;
   }
 
   /** Like `holder`, but first settles the id, which a leaf's first event could otherwise still change. */
@@ -100,24 +100,24 @@ export class LocalStocks implements SpaceStocks {
 
   async fetch(id: string, needs: readonly Need[], options: FetchOptions): Promise<boolean> {
     const { timeoutMs = QUORUM_TIMEOUT_MS, signal, operationId, sinceMs, isReserving } = options;
-    const { wants } = this.keeper;
+    const { requests } = this.keeper;
     const isRepeated = (): boolean => operationId !== undefined && this.#parts.isRepeated(operationId);
     signal?.throwIfAborted();
     for (const { map } of needs) this.#parts.checkWritable(map);
     if (isRepeated()) return true;
-    // The keeper creates one want per need, and only wants have deadlines. It would keep a caller without needs for ever.
+    // The keeper creates one request per need, and only requests have deadlines. A caller without needs would stay for ever.
     if (needs.length === 0) return false;
     this.#node.disk.checkRoom();
     this.writer();
     this.#node.change((replica, at) =>
-      replica.withStocks(at, () => wants.begin(id, needs, { sinceMs, timeoutMs, isReserving }, at)),
+      replica.withStocks(at, () => requests.begin(id, needs, { sinceMs, timeoutMs, isReserving }, at)),
     );
-    await this.until(() => isRepeated() || wants.holdIfReady(id, now()), signal);
+    await this.until(() => isRepeated() || requests.holdIfReady(id, now()), signal);
     return isRepeated();
   }
 
   done(id: string): void {
-    this.#node.run(() => this.keeper.wants.end(id));
+    this.#node.run(() => this.keeper.requests.end(id));
   }
 
   /** Runs an import or a stocktake while no other connected member runs one (stock-turns.ts). */
@@ -186,7 +186,7 @@ export class LocalStocks implements SpaceStocks {
   get shares(): Need[] {
     const { keeper } = this;
     const held = this.#node.state === 'open' ? keeper.held() : [];
-    return held.map((map) => ({ map, amount: clamped(keeper.ledgerOf(map).shareOf(keeper.holder)) }));
+    return held.map((map) => ({ map, amount: clamped(keeper.ledgerOf(map).shareOf(keeper.shareholder)) }));
   }
 
   /**

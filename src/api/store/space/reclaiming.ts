@@ -1,6 +1,6 @@
 /** Carries out `reclaimStock`. It is loaded on first use. src/core/replica/stock/reclaims.ts has the guards. */
 import { HearsayError } from '../../../../crdts/errors/error.ts';
-import { isHolder, placeOfStock } from '../../../../crdts/stocks/stock-path.ts';
+import { isShareholder, placeOfStock } from '../../../../crdts/stocks/stock-path.ts';
 import { stockReportOf, stocksUnder } from '../../../core/inspect/stock/stocks.ts';
 import { notResident } from '../../../core/replica/stock/reclaims.ts';
 import { check, checkNames, checkWait } from '../../../platform/system/checks.ts';
@@ -29,7 +29,7 @@ export async function reclaim(
   const { keeper } = stocks;
   const { reclaims } = keeper;
   if (reclaims === undefined) throw notResident();
-  const isId = isHolder(idOrName) && idOrName.length === 32;
+  const isId = isShareholder(idOrName) && idOrName.length === 32;
   const holder = isId ? idOrName : await holderNamed(node, idOrName, prefix, signal);
   if (dryRun) reclaims.check(holder);
   else node.change((replica, at) => replica.withStocks(at, () => reclaims.begin(holder, at.monoMs + timeoutMs)));

@@ -11,14 +11,14 @@ import type { ReserveOptions, StockKeeper } from '../../../../crdts/handles/host
 import { type Path, typed } from '../../../../crdts/encoding/path.ts';
 import { Ledger, type LedgerSource } from '../../../../crdts/stocks/stock-ledger.ts';
 import { prefixOf } from '../../../core/inspect/names.ts';
-import type { Need, WantOptions } from '../../../core/replica/stock/wants.ts';
+import type { Need, RequestOptions } from '../../../core/replica/stock/escrow-requests.ts';
 import type { WaitOptions } from '../../../platform/system/waiters.ts';
 import { QUORUM_TIMEOUT_MS } from '../../../runtime/node/limits.ts';
 import { type Receipt, Write } from '../../../runtime/node/write.ts';
 import { isComposing } from './drafting.ts';
 import { nextTurn } from '../../../runtime/node/turns.ts';
 
-export interface FetchOptions extends Omit<WantOptions, 'timeoutMs'>, WaitOptions {
+export interface FetchOptions extends Omit<RequestOptions, 'timeoutMs'>, WaitOptions {
   readonly operationId?: string | undefined;
 }
 

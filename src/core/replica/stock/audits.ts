@@ -55,14 +55,16 @@ export class StockAudits {
     const shares = this.#shares;
     settleReplaced(shares, map);
     const ledger = shares.ledgerOf(map);
-    const holders = ledger.holders.filter((holder) => !awaitsRefund(shares, ledger, holder));
-    const debtors = holders.filter((holder) => ledger.debtOf(holder) > 0n);
+    const shareholders = ledger.holders.filter((shareholder) => !awaitsRefund(shares, ledger, shareholder));
+    const debtors = shareholders.filter((shareholder) => ledger.debtOf(shareholder) > 0n);
     // A take may have arrived before the gift that allowed it. The taker then seems to be in debt until the gift arrives.
     if (debtors.length > 0 && !this.#hasAllCauses(map)) return 'postponed';
     const listed = shares.core.holders.listed();
-    const isStranded = holders.some((holder) => ledger.shareOf(holder) > 0n && this.#isGone(holder, listed));
+    const isStranded = shareholders.some(
+      (shareholder) => ledger.shareOf(shareholder) > 0n && this.#isGone(shareholder, listed),
+    );
     this.#recordShortfall(map, ledger);
-    this.#recordOverdrafts(map, ledger, holders);
+    this.#recordOverdrafts(map, ledger, shareholders);
     setFound(this.#found.stranded, map, isStranded);
     if (debtors.length > 0) this.#payIfRichest(map, ledger, debtors, listed);
     return 'done';
@@ -78,10 +80,10 @@ export class StockAudits {
   }
 
   /** Logs unpaid overdrafts, unless the last audit had found the stock overdrawn already. */
-  #recordOverdrafts(map: Path, ledger: Ledger, holders: readonly string[]): void {
+  #recordOverdrafts(map: Path, ledger: Ledger, shareholders: readonly string[]): void {
     const { core } = this.#shares;
-    const overdrawn = holders.filter((holder) => ledger.overdraftOf(holder).total > 0n);
-    const unpaid = holders.filter((holder) => ledger.overdraftOf(holder).unpaid > 0n);
+    const overdrawn = shareholders.filter((shareholder) => ledger.overdraftOf(shareholder).total > 0n);
+    const unpaid = shareholders.filter((shareholder) => ledger.overdraftOf(shareholder).unpaid > 0n);
     if (unpaid.length > 0 && !this.#found.overdrawn.has(map))
       core.log('warn', 'a stock is overdrawn: more was taken than a share held', {
         ...placeOfStock(map),
@@ -95,20 +97,20 @@ export class StockAudits {
   #payIfRichest(map: Path, ledger: Ledger, debtors: readonly string[], listed: ReadonlySet<string>): void {
     const shares = this.#shares;
     if (!shares.isResident || !shares.mayWrite(map)) return;
-    if (richestOf([...listed], ledger) !== shares.holder) return;
+    if (richestOf([...listed], ledger) !== shares.self) return;
     // Each payment lowers this member's share, so the ledger is read again for each debtor.
-    for (const debtor of debtors) shares.write(shares.ledgerOf(map).pay(shares.holder, debtor), 'paid');
+    for (const debtor of debtors) shares.write(shares.ledgerOf(map).pay(shares.self, debtor), 'paid');
   }
 
   /**
    * Whether nobody can be expected to sell this holder's share: the holder is a member that is no longer `listed`, or a
    * removed leaf, and it is not connected. A leaf that is merely offline may come back.
    */
-  #isGone(holder: string, listed: ReadonlySet<string>): boolean {
+  #isGone(shareholder: string, listed: ReadonlySet<string>): boolean {
     const shares = this.#shares;
-    if (listed.has(holder)) return false;
-    const entry = shares.entryOf(holder);
-    if (entry === undefined || holder === shares.holder || shares.isLinked(holder)) return false;
+    if (listed.has(shareholder)) return false;
+    const entry = shares.entryOf(shareholder);
+    if (entry === undefined || shareholder === shares.self || shares.isLinked(shareholder)) return false;
     return entry.role === 'member' || entry.status === 'removed';
   }
 

@@ -25,11 +25,11 @@ export class Balancer {
   evenOut(map: Path, receivers: readonly string[]): void {
     const shares = this.#shares;
     const ledger = shares.ledgerOf(map);
-    const members = [shares.holder, ...receivers];
-    if (receivers.length === 0 || richestOf(members, ledger) !== shares.holder) return;
+    const members = [shares.self, ...receivers];
+    if (receivers.length === 0 || richestOf(members, ledger) !== shares.self) return;
     const absent = [...shares.core.holders.listed()].filter((member) => !members.includes(member));
     const division = {
-      own: ledger.shareOf(shares.holder),
+      own: ledger.shareOf(shares.self),
       connected: sharesOf(receivers, ledger),
       absent: absent.map((member) => ledger.shareOf(member)),
     };
@@ -62,14 +62,14 @@ export class Balancer {
     const shares = this.#shares;
     this.#owed.delete(map);
     const isFencedGuest = !shares.isResident && shares.index.isFenced(map);
-    if (isFencedGuest && shares.ledgerOf(map).isHeldBy(shares.holder)) this.#owed.add(map);
+    if (isFencedGuest && shares.ledgerOf(map).isHeldBy(shares.self)) this.#owed.add(map);
   }
 
   /** Gives the whole share to `receiver`, or owes the share if no member can take it. */
   returnEverything(map: Path, ledger: Ledger, receiver: string | undefined): void {
     const shares = this.#shares;
-    if (receiver !== undefined) shares.write(ledger.handOver(shares.holder, receiver), 'given');
-    else if (ledger.isHeldBy(shares.holder)) this.#owed.add(map);
+    if (receiver !== undefined) shares.write(ledger.handOver(shares.self, receiver), 'given');
+    else if (ledger.isHeldBy(shares.self)) this.#owed.add(map);
   }
 }
 

@@ -75,10 +75,10 @@ export class HappenedTakes {
     const keys = [...new Set(ofUser.map((each) => nameAt(each, 0)))]
       .filter((key) => !ofStocks.has(key))
       .slice(0, KEYS_MAX);
-    const [holder, atMs, nowMs] = [line!.writer, wallMsOf(latest.time), this.#wallMs()];
+    const [shareholder, atMs, nowMs] = [line!.writer, wallMsOf(latest.time), this.#wallMs()];
     // A device whose clock is ahead must not push out the notes of the others for good.
-    const name = digits(Math.min(atMs, nowMs), 14) + holder + latest.n;
-    const note = { stock: nameOf(map), atMs, holder, amount, keys };
+    const name = digits(Math.min(atMs, nowMs), 14) + shareholder + latest.n;
+    const note = { stock: nameOf(map), atMs, holder: shareholder, amount, keys };
     this.#write(setRegister(prefixOf(map) + name, note, nowMs + NOTE_MS));
     for (const [old] of notesAt(this.#engine, map, 0).slice(NOTES_MAX)) this.#write(removeRecord(old));
   }

@@ -1,7 +1,7 @@
 /**
  * The keeper of a replica's shares of stocks (crdts/stocks/stock-ledger.ts). It passes the replica's events on:
  *
- *     wants.ts      fetches shares for takes, and gives them to peers that ask
+ *     escrow-requests.ts      fetches shares for takes, and gives them to peers that ask
  *     refills.ts    fetches shares for the standing reserves of a leaf
  *     reviews.ts    evens out, returns and hands over shares in the background
  *
@@ -33,22 +33,22 @@ import { stockRecordAt } from '../../../../crdts/stocks/stock-path.ts';
 import type { Now } from '../../protocol/terms.ts';
 import type { Core } from '../../sync/core.ts';
 import type { Link } from '../../sync/link.ts';
-import { Asks } from './asks.ts';
+import { EscrowRpcs } from './escrow-rpcs.ts';
 import type { StockStatus } from './audits.ts';
-import type { HolderAsks } from './holder-asks.ts';
-import { Pursuit } from './pursuit.ts';
+import type { ShareholderRpcs } from './shareholder-rpcs.ts';
+import { RequestRouter } from './request-router.ts';
 import type { Reclaims } from './reclaims.ts';
 import { Refills } from './refills.ts';
 import { type MemberReviews, Reviews } from './reviews.ts';
 import { nodeOf, poorestOf, type Shares } from './shares.ts';
 import { EVERY_STOCK } from './stock-index.ts';
 import type { Stopping } from './stopping.ts';
-import { Wants } from './wants.ts';
+import { EscrowRequests } from './escrow-requests.ts';
 
 /** The parts of the keeper that only a member has. */
 export interface MemberStocks extends MemberReviews {
   /** Asks holders directly for the share that a want lacks. */
-  readonly holderAsks: HolderAsks;
+  readonly shareholderRpcs: ShareholderRpcs;
   /** Takes over the shares of a lost holder. */
   readonly reclaims: Reclaims;
   /** Finds members that take the shares when this member closes. */
@@ -65,13 +65,13 @@ export interface KeeperParts {
 }
 
 export class ShareKeeper {
-  readonly asks: Asks;
-  readonly wants: Wants;
+  readonly rpcs: EscrowRpcs;
+  readonly requests: EscrowRequests;
   readonly reviews: Reviews;
   readonly #parts: KeeperParts;
   readonly #core: Core;
   readonly #shares: Shares;
-  readonly #pursuit: Pursuit;
+  readonly #router: RequestRouter;
   readonly #refills: Refills;
   /** The members with which this replica has caught up since it started or last lost events. See `#caughtUpFallCount`. */
   readonly #caughtUp = new Set<string>();
@@ -92,11 +92,16 @@ export class ShareKeeper {
     this.#parts = parts;
     this.#core = parts.shares.core;
     this.#shares = parts.shares;
-    this.asks = new Asks(this.#shares);
-    this.#pursuit = new Pursuit(this.#shares, this.asks, () => parts.ofMember()?.holderAsks, parts.now().monoMs);
-    this.#refills = new Refills(this.#shares, this.asks);
-    this.wants = new Wants(this.#shares, this.#pursuit, (map) => this.#schedule(map));
-    this.reviews = new Reviews(this.#shares, this.wants, this.#refills, parts.ofMember);
+    this.rpcs = new EscrowRpcs(this.#shares);
+    this.#router = new RequestRouter(
+      this.#shares,
+      this.rpcs,
+      () => parts.ofMember()?.shareholderRpcs,
+      parts.now().monoMs,
+    );
+    this.#refills = new Refills(this.#shares, this.rpcs);
+    this.requests = new EscrowRequests(this.#shares, this.#router, (map) => this.#schedule(map));
+    this.reviews = new Reviews(this.#shares, this.requests, this.#refills, parts.ofMember);
   }
 
   /** Undefined on a leaf. */
@@ -112,8 +117,8 @@ export class ShareKeeper {
   // ---------------------------------------------------------------- for handles
 
   /** The id under which this replica holds its shares. */
-  get holder(): string {
-    return this.#shares.holder;
+  get shareholder(): string {
+    return this.#shares.self;
   }
 
   /** False while the first event of a leaf may still give it another id (own-writer-id.ts). */
@@ -174,7 +179,7 @@ export class ShareKeeper {
   #hasShareToReturn(map: Path): boolean {
     const shares = this.#shares;
     try {
-      return (shares.mayWrite(map) || shares.index.isFenced(map)) && shares.ledgerOf(map).isHeldBy(this.holder);
+      return (shares.mayWrite(map) || shares.index.isFenced(map)) && shares.ledgerOf(map).isHeldBy(this.shareholder);
     } catch (error) {
       if (isCorruptionError(error)) return false;
       throw error;
@@ -194,7 +199,7 @@ export class ShareKeeper {
     const shares = this.#shares;
     const ledger = shares.ledgerOf(map);
     const receiver = shares.mayWrite(map) ? poorestOf(shares.receivers, ledger) : undefined;
-    return receiver === undefined ? [] : ledger.handOver(this.holder, receiver);
+    return receiver === undefined ? [] : ledger.handOver(this.shareholder, receiver);
   }
 
   /** Call before a leaf that ends returns its shares. Otherwise a standing reserve would fetch its share again. */
@@ -221,7 +226,7 @@ export class ShareKeeper {
     // waits for the shares that are on their way.
     for (const map of this.#listed()) if (!isKept(map)) shares.index.reserve(map, { amount: 0, isStanding: false });
     this.#refills.forgetFinished();
-    if (![...this.wants.awaited, ...this.#refills.awaited].every(isKept)) return true;
+    if (![...this.requests.awaited, ...this.#refills.awaited].every(isKept)) return true;
 
     // A fence may last as long as a member is away, so a fenced share is left to a reclaim.
     const returned = this.held().filter((map) => !isKept(map) && !this.isFenced(map));
@@ -249,7 +254,7 @@ export class ShareKeeper {
 
   /** Whether a copy of a space must stay loaded. A guest copy must not be erased with a share in it. */
   get isWaiting(): boolean {
-    if (!this.wants.isIdle || this.reclaims?.isIdle === false) return true;
+    if (!this.requests.isIdle || this.reclaims?.isIdle === false) return true;
     if (this.isResident) return false;
     return this.isHandingOver || !this.reviews.isIdle || this.#isOwing;
   }
@@ -273,7 +278,7 @@ export class ShareKeeper {
     if (isEvicted) return shares.index.delete(map);
     // The flag of a generation creates or deletes the stock, and names no holder.
     if (line === null) return this.#schedule(map);
-    if (role === 'leaf' && line.writer !== this.holder && line.other !== this.holder) {
+    if (role === 'leaf' && line.writer !== this.shareholder && line.other !== this.shareholder) {
       // The line is between other holders. Unless it is a take, the members may now have what a standing reserve lacks.
       if (line.sign !== '-' && shares.index.reservationOf(map).isStanding) this.#schedule(map);
       return;
@@ -287,11 +292,12 @@ export class ShareKeeper {
     // Until the review, this member may hold what a replaced one had sold or given away.
     const isOfReplaced =
       role === 'member' &&
-      line.writer !== this.holder &&
+      line.writer !== this.shareholder &&
       [line.writer, line.other].some((each) => shares.successorOf(each) !== undefined);
     if (isOfReplaced) this.reviews.hurry(this.#parts.now().monoMs);
     // A leaving member waits only for reviews of all stocks, so a late gift must schedule one of those.
-    const isLateGift = role === 'member' && space === undefined && line.other === this.holder && !shares.isResident;
+    const isLateGift =
+      role === 'member' && space === undefined && line.other === this.shareholder && !shares.isResident;
     if (isLateGift) this.reviews.scheduleAll();
     if (before.entries.length === 0) this.#lineAppeared(map, after);
   }
@@ -324,7 +330,7 @@ export class ShareKeeper {
    */
   closed(link: Link): void {
     if (link.info?.role !== 'member') return;
-    this.#pursuit.unlinked(this.#parts.now().monoMs);
+    this.#router.unlinked(this.#parts.now().monoMs);
     const isReviewed = link.isAsked && link.info.keepsStocks && this.reviews.isIdle;
     if (isReviewed) this.#changeCountAtClose.set(nodeOf(link), this.#changeCount);
     else this.#changeCountAtClose.delete(nodeOf(link));
@@ -399,7 +405,7 @@ export class ShareKeeper {
   /** Does the work that callers and peers wait for. Fences come first, so that wants can use the shares behind them. */
   advance(now: Now): void {
     if (this.#shares.index.hasFences) this.#liftFencesIfCaughtUp();
-    if (!this.wants.isIdle) this.wants.advance(now);
+    if (!this.requests.isIdle) this.requests.advance(now);
     if (this.reclaims?.isIdle === false) this.reclaims.advance(now);
   }
 
@@ -413,7 +419,7 @@ export class ShareKeeper {
   #reviewIfMembersChanged(): void {
     const shares = this.#shares;
     const statuses = [...this.#core.holders.listed()].sort().map((node) => node + shares.entryOf(node)?.status);
-    const fingerprint = [this.holder, shares.isResident, this.#core.identity.isReturning, ...statuses].join();
+    const fingerprint = [this.shareholder, shares.isResident, this.#core.identity.isReturning, ...statuses].join();
     if (fingerprint !== this.#reviewedMembers) this.reviews.scheduleAll();
     this.#reviewedMembers = fingerprint;
     this.#isTableChanged = false;
@@ -423,6 +429,6 @@ export class ShareKeeper {
   nextMs({ monoMs }: Now): number {
     if (this.#isTableChanged && this.#shares.index.isUsed) return monoMs;
     const reclaimsMs = this.reclaims?.nextMs() ?? Number.POSITIVE_INFINITY;
-    return Math.min(this.reviews.nextMs(monoMs), this.wants.nextMs(), reclaimsMs);
+    return Math.min(this.reviews.nextMs(monoMs), this.requests.nextMs(), reclaimsMs);
   }
 }

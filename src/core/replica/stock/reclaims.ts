@@ -56,58 +56,66 @@ export class Reclaims {
   }
 
   /** Call `end` afterwards, unless this throws `MemberAlive`, `NotPermitted` or `QuorumNotReached`. */
-  begin(holder: string, deadlineMs: number): void {
-    this.check(holder);
-    if (this.#claims.has(holder)) throw contested(holder);
+  begin(shareholder: string, deadlineMs: number): void {
+    this.check(shareholder);
+    if (this.#claims.has(shareholder)) throw contested(shareholder);
     const request = ++this.#lastRequest;
-    this.#claims.set(holder, { request, asked: new Map(), awaited: new Clock(), deadlineMs, state: 'pending' });
+    this.#claims.set(shareholder, { request, asked: new Map(), awaited: new Clock(), deadlineMs, state: 'pending' });
   }
 
   /** Throws if this member knows without asking that it must not reclaim. */
-  check(holder: string): void {
+  check(shareholder: string): void {
     if (!this.#shares.isResident) throw notResident();
-    if (this.#isReachable(holder)) throw alive(holder);
+    if (this.#isReachable(shareholder)) throw alive(shareholder);
   }
 
-  #isReachable(holder: string): boolean {
+  #isReachable(shareholder: string): boolean {
     const shares = this.#shares;
-    return holder === shares.holder || shares.isLinked(holder) || shares.core.space?.isTrusted(holder) === true;
+    return (
+      shareholder === shares.self || shares.isLinked(shareholder) || shares.core.space?.isTrusted(shareholder) === true
+    );
   }
 
-  has(holder: string): boolean {
-    return this.#claims.has(holder);
+  has(shareholder: string): boolean {
+    return this.#claims.has(shareholder);
   }
 
   /** Returns whether the claim is granted, or why it has failed. */
-  outcomeOf(holder: string): boolean | HearsayError {
-    const state = this.#claims.get(holder)?.state ?? 'pending';
+  outcomeOf(shareholder: string): boolean | HearsayError {
+    const state = this.#claims.get(shareholder)?.state ?? 'pending';
     return typeof state === 'string' ? state === 'granted' : state;
   }
 
-  end(holder: string): void {
-    this.#claims.delete(holder);
+  end(shareholder: string): void {
+    this.#claims.delete(shareholder);
   }
 
   /** Returns the edits that take over the holder's share, under a granted claim. Throws like `check`. */
-  editsFor(map: Path, holder: string): Edit[] {
-    this.check(holder);
-    return this.#shares.ledgerOf(map).reclaim(this.#shares.holder, holder);
+  editsFor(map: Path, shareholder: string): Edit[] {
+    this.check(shareholder);
+    return this.#shares.ledgerOf(map).reclaim(this.#shares.self, shareholder);
   }
 
   // ---------------------------------------------------------------- messages
 
-  asked(link: Link, { request, holder }: Reclaim): void {
+  asked(link: Link, { request, holder: shareholder }: Reclaim): void {
     const { core } = this.#shares;
     const { shard } = core.engine;
-    const isClaiming = typeof this.#claims.get(holder)?.state === 'string';
+    const isClaiming = typeof this.#claims.get(shareholder)?.state === 'string';
     link.advertise(shard, core.batch());
-    this.#shares.send(link, { type: 'consent', shard, request, isReachable: this.#isReachable(holder), isClaiming });
+    this.#shares.send(link, {
+      type: 'consent',
+      shard,
+      request,
+      isReachable: this.#isReachable(shareholder),
+      isClaiming,
+    });
   }
 
   answered(link: Link, { request, isReachable, isClaiming }: Consent): void {
-    for (const [holder, claim] of this.#claims) {
+    for (const [shareholder, claim] of this.#claims) {
       if (claim.request !== request || claim.state !== 'pending') continue;
-      if (isReachable || isClaiming) claim.state = isReachable ? alive(holder) : contested(holder);
+      if (isReachable || isClaiming) claim.state = isReachable ? alive(shareholder) : contested(shareholder);
       claim.asked.set(nodeOf(link), true);
       claim.awaited.addAll(link.peer.ahead);
     }
@@ -115,10 +123,11 @@ export class Reclaims {
 
   advance({ monoMs }: Now): void {
     this.#advancedMs = monoMs;
-    for (const [holder, claim] of this.#claims) if (claim.state === 'pending') this.#advance(holder, claim, monoMs);
+    for (const [shareholder, claim] of this.#claims)
+      if (claim.state === 'pending') this.#advance(shareholder, claim, monoMs);
   }
 
-  #advance(holder: string, claim: Claim, nowMs: number): void {
+  #advance(shareholder: string, claim: Claim, nowMs: number): void {
     const shares = this.#shares;
     const { engine, holders, memberLinks, space } = shares.core;
     const { asked, request } = claim;
@@ -126,25 +135,25 @@ export class Reclaims {
     const earlier = [...memberLinks].filter((link) => link.isReady && !link.info?.keepsStocks).map(nodeOf);
     const isAway = (node: string): boolean => !shares.isLinked(node) && space?.isTrusted(node) !== true;
     const missing = [...holders.listed()]
-      .filter((node) => node !== shares.holder && node !== holder && !(holder === TURN && isAway(node)))
+      .filter((node) => node !== shares.self && node !== shareholder && !(shareholder === TURN && isAway(node)))
       .filter((node) => asked.get(node) !== true && !earlier.includes(node));
     if (missing.length > 0) space?.demand();
     for (const node of missing) {
       const link = shares.linkTo(node);
       if (link === undefined || asked.get(node) === link) continue;
       asked.set(node, link);
-      shares.send(link, { type: 'reclaim', shard: engine.shard, request, holder });
+      shares.send(link, { type: 'reclaim', shard: engine.shard, request, holder: shareholder });
     }
     const isOverdue = nowMs >= claim.deadlineMs;
-    const isAnswered = missing.length === 0 || (holder === TURN && isOverdue);
+    const isAnswered = missing.length === 0 || (shareholder === TURN && isOverdue);
     if (isAnswered && engine.clock.contains(claim.awaited)) claim.state = 'granted';
     else if (isOverdue) {
       const names = missing.map((node) => shares.entryOf(node)?.name ?? node).join(', ') || 'the other members';
       const text =
-        holder === TURN
+        shareholder === TURN
           ? 'Nothing was changed, because this member is still catching up with the others. Retry.'
           : `Nothing was reclaimed, because this member is not in sync with ${names}. Retry, or remove lost members first.`;
-      claim.state = new HearsayError('QuorumNotReached', text, { holder, missing });
+      claim.state = new HearsayError('QuorumNotReached', text, { holder: shareholder, missing });
     }
   }
 }
@@ -152,10 +161,16 @@ export class Reclaims {
 export const notResident = (): HearsayError =>
   new HearsayError('NotPermitted', 'Only a member that holds the data can reclaim shares. Ask one of those.');
 
-const alive = (holder: string): HearsayError =>
-  new HearsayError('MemberAlive', `The holder ${holder} is connected. Takes can get its shares without reclaiming.`, {
-    node: holder,
-  });
+const alive = (shareholder: string): HearsayError =>
+  new HearsayError(
+    'MemberAlive',
+    `The holder ${shareholder} is connected. Takes can get its shares without reclaiming.`,
+    {
+      node: shareholder,
+    },
+  );
 
-const contested = (holder: string): HearsayError =>
-  new HearsayError('QuorumNotReached', `The shares of ${holder} are being reclaimed already. Retry later.`, { holder });
+const contested = (shareholder: string): HearsayError =>
+  new HearsayError('QuorumNotReached', `The shares of ${shareholder} are being reclaimed already. Retry later.`, {
+    holder: shareholder,
+  });

@@ -1,21 +1,21 @@
-/** Refills the standing reserves of a leaf. A refill is one ask (asks.ts). It has no want, because nobody waits for it. */
+/** Refills the standing reserves of a leaf. A refill is one ask (escrow-rpcs.ts). It has no want, because nobody waits for it. */
 import { isCorruptionError } from '../../../../crdts/engine/engine.ts';
 import type { Path } from '../../../../crdts/encoding/path.ts';
 import type { Now } from '../../protocol/terms.ts';
-import { type Ask, type Asks, HOPS_MAX, isComplete, richestFirst } from './asks.ts';
+import { type EscrowRpc, type EscrowRpcs, HOPS_MAX, isComplete, richestFirst } from './escrow-rpcs.ts';
 import { amountOutside, type Shares } from './shares.ts';
 
 export class Refills {
-  /** While this is true, `ask` does nothing. */
+  /** While this is true, `refill` does nothing. */
   isPaused = false;
   readonly #shares: Shares;
-  readonly #asks: Asks;
+  readonly #rpcs: EscrowRpcs;
   /** The latest ask for each standing reserve. */
-  readonly #byStock = new Map<Path, Ask>();
+  readonly #byStock = new Map<Path, EscrowRpc>();
 
-  constructor(shares: Shares, asks: Asks) {
+  constructor(shares: Shares, rpcs: EscrowRpcs) {
     this.#shares = shares;
-    this.#asks = asks;
+    this.#rpcs = rpcs;
   }
 
   /** The stocks of which a share may be on its way here. Call `forgetFinished` first, or finished refills count too. */
@@ -25,35 +25,35 @@ export class Refills {
 
   /** Whether a refill may still bring a gift. */
   get isExpecting(): boolean {
-    return [...this.#byStock].some(([map, ask]) => this.#isOpen(map, ask));
+    return [...this.#byStock].some(([map, rpc]) => this.#isOpen(map, rpc));
   }
 
   /**
    * Asks the richest running member for what a standing reserve lacks. Nothing waits for the answer, so no take is held
    * up. If a gift arrives, it schedules the next review, which asks for the rest.
    */
-  ask(map: Path, lacking: number, { wallMs, monoMs }: Now): void {
+  refill(map: Path, lacking: number, { wallMs, monoMs }: Now): void {
     if (this.isPaused) return;
     const shares = this.#shares;
     const ledger = shares.ledgerOf(map);
-    const amount = Math.min(lacking, amountOutside(shares.holder, ledger));
+    const amount = Math.min(lacking, amountOutside(shares.self, ledger));
     const [link] = shares.runningLinks.sort(richestFirst(ledger));
     if (link === undefined || amount === 0) return;
-    const purpose = { map, sinceMs: wallMs, origin: shares.holder, isReserving: true };
-    const ask = this.#asks.send(link, purpose, HOPS_MAX, amount, monoMs);
+    const purpose = { map, sinceMs: wallMs, origin: shares.self, isReserving: true };
+    const rpc = this.#rpcs.send(link, purpose, HOPS_MAX, amount, monoMs);
     this.#forget(map);
-    this.#byStock.set(map, ask);
+    this.#byStock.set(map, rpc);
   }
 
   /** Forgets the refills for which no further gift is expected. */
   forgetFinished(): void {
-    for (const [map, ask] of this.#byStock) if (!this.#isOpen(map, ask)) this.#forget(map);
+    for (const [map, rpc] of this.#byStock) if (!this.#isOpen(map, rpc)) this.#forget(map);
   }
 
   /** The refill of a corrupt ledger counts as finished. */
-  #isOpen(map: Path, ask: Ask): boolean {
+  #isOpen(map: Path, rpc: EscrowRpc): boolean {
     try {
-      return ask.link.state !== 'closed' && !isComplete(ask, this.#shares.ledgerOf(map));
+      return rpc.link.state !== 'closed' && !isComplete(rpc, this.#shares.ledgerOf(map));
     } catch (error) {
       if (isCorruptionError(error)) return false;
       throw error;
@@ -61,9 +61,9 @@ export class Refills {
   }
 
   #forget(map: Path): void {
-    const ask = this.#byStock.get(map);
-    if (ask === undefined) return;
-    this.#asks.forget(ask);
+    const rpc = this.#byStock.get(map);
+    if (rpc === undefined) return;
+    this.#rpcs.forget(rpc);
     this.#byStock.delete(map);
   }
 }

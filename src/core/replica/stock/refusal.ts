@@ -22,7 +22,7 @@ export interface HeldShare extends DeviceNamed {
 export function refusalOf(shares: Shares, map: Path, amount: number, isReserving: boolean): HearsayError {
   const isFenced = shares.isFenced(map);
   const ledger = shares.ledgerOf(map);
-  const shortage = ledger.shortage(shares.holder, amount, isFenced);
+  const shortage = ledger.shortage(shares.self, amount, isFenced);
   if (shortage.code === 'SoldOut') return shortage;
   const { left, share, holders } = shortage.facts as { left: number; share: number; holders: string[] };
   const { key, fields } = placeOfStock(map);
@@ -32,11 +32,11 @@ export function refusalOf(shares: Shares, map: Path, amount: number, isReserving
     return new HearsayError('ShareUnreachable', text, shortage.facts);
   }
   const held = holders
-    .map((holder) => ({
-      holder,
-      name: shares.entryOf(holder)?.name ?? null,
-      ...deviceNameIn(shares.core.engine, holder),
-      share: clamped(ledger.shareOf(holder)),
+    .map((shareholder) => ({
+      holder: shareholder,
+      name: shares.entryOf(shareholder)?.name ?? null,
+      ...deviceNameIn(shares.core.engine, shareholder),
+      share: clamped(ledger.shareOf(shareholder)),
     }))
     .sort((a, b) => b.share - a.share);
   const text = `${start} the other ${left - share} are held by replicas that cannot be reached${isReserving ? ' or have reserved them' : ''}: ${listOf(held)}.`;

@@ -19,7 +19,7 @@ import type { StockAudits } from './audits.ts';
 import type { Balancer } from './balancer.ts';
 import type { Refills } from './refills.ts';
 import { poorestOf, type Shares } from './shares.ts';
-import type { Wants } from './wants.ts';
+import type { EscrowRequests } from './escrow-requests.ts';
 
 /** Changes within this time share one review. Longer: an empty share stays empty longer. Shorter: more gifts. */
 const DELAY_MS = 200;
@@ -53,7 +53,7 @@ export interface MemberReviews {
 
 export class Reviews {
   readonly #shares: Shares;
-  readonly #wants: Wants;
+  readonly #requests: EscrowRequests;
   readonly #refills: Refills;
   /** Returns undefined on a leaf. */
   readonly #ofMember: () => MemberReviews | undefined;
@@ -68,9 +68,9 @@ export class Reviews {
   /** The last stock that the current pass has taken. Empty at the start of a pass, and null if there is no pass. */
   #passPosition: Path | null = null;
 
-  constructor(shares: Shares, wants: Wants, refills: Refills, ofMember: () => MemberReviews | undefined) {
+  constructor(shares: Shares, requests: EscrowRequests, refills: Refills, ofMember: () => MemberReviews | undefined) {
     this.#shares = shares;
-    this.#wants = wants;
+    this.#requests = requests;
     this.#refills = refills;
     this.#ofMember = ofMember;
   }
@@ -172,7 +172,7 @@ export class Reviews {
 
     if (!shares.mayWrite(map)) return;
     // The wants need the share. When the last want ends, the stock is scheduled again.
-    if (this.#wants.has(map)) return;
+    if (this.#requests.has(map)) return;
     if (shares.isResident && !isGivingAll) return member?.balancer.evenOut(map, receivers);
 
     const ledger = shares.ledgerOf(map);
@@ -191,6 +191,6 @@ export class Reviews {
     const reservation = shares.index.reservationOf(map);
     const surplus = shares.spendableOf(map) - reservation.amount;
     if (surplus > 0 && receiver !== undefined) shares.give(map, receiver, surplus);
-    if (surplus < 0 && reservation.isStanding) this.#refills.ask(map, -surplus, now);
+    if (surplus < 0 && reservation.isStanding) this.#refills.refill(map, -surplus, now);
   }
 }

@@ -75,7 +75,7 @@ export class Shares {
 
   // ---------------------------------------------------------------- this replica
 
-  get holder(): string {
+  get self(): string {
     return this.core.identity.node;
   }
 
@@ -91,11 +91,11 @@ export class Shares {
 
   /** What this replica may give away now. */
   spendableOf(map: Path): number {
-    return this.mayWrite(map) ? clamped(this.ledgerOf(map).shareOf(this.holder)) : 0;
+    return this.mayWrite(map) ? clamped(this.ledgerOf(map).shareOf(this.self)) : 0;
   }
 
   give(map: Path, receiver: string, amount: number): void {
-    this.write(this.ledgerOf(map).give(this.holder, amount, receiver), 'given');
+    this.write(this.ledgerOf(map).give(this.self, amount, receiver), 'given');
   }
 
   write(edits: readonly Edit[], what: 'given' | 'paid' | 'inherited'): void {
@@ -119,8 +119,8 @@ export class Shares {
   }
 
   /** Returns the member that a restore has put in this holder's place, if any. */
-  successorOf(holder: string): string | undefined {
-    return this.entryOf(holder)?.replacedBy;
+  successorOf(shareholder: string): string | undefined {
+    return this.entryOf(shareholder)?.replacedBy;
   }
 
   /** Returns a working link on which the messages of stocks may be sent. */
@@ -164,8 +164,8 @@ const isUsable = (link: Link): boolean => link.isReady && link.info?.keepsStocks
 export const nodeOf = (link: Link): string => link.info?.node ?? '';
 
 /** Returns the part of the stock that is not in this holder's share. */
-export const amountOutside = (holder: string, ledger: Ledger): number =>
-  clamped(ledger.amount - ledger.shareOf(holder));
+export const amountOutside = (shareholder: string, ledger: Ledger): number =>
+  clamped(ledger.amount - ledger.shareOf(shareholder));
 
 /** One write or message holds at most a safe integer. */
 export const clamped = (amount: bigint): number => Math.min(Number(amount), Number.MAX_SAFE_INTEGER);

@@ -74,7 +74,7 @@ export class Stopping {
     if (!shares.isStopping || link.info?.role !== 'member') return;
     this.#answered.add(nodeOf(link));
     const unlinked = [...shares.core.holders.listed()].filter(
-      (node) => node !== shares.holder && this.#readyLinksTo(node).length === 0,
+      (node) => node !== shares.self && this.#readyLinksTo(node).length === 0,
     );
     this.#hasAllAnswers = [...shares.receivers, ...unlinked].every((node) => this.#answered.has(node));
     if (this.isGivingAll) this.#reviews.scheduleAll();
@@ -105,7 +105,7 @@ export class Stopping {
   // ---------------------------------------------------------------- who stays
 
   get #isFirst(): boolean {
-    return this.#allStayBut(this.#shares.holder);
+    return this.#allStayBut(this.#shares.self);
   }
 
   #allStayBut(closing: string): boolean {
@@ -116,7 +116,7 @@ export class Stopping {
   /** The holders of an idle space have no links, so their links in the default space count. */
   #stays(node: string): boolean {
     const shares = this.#shares;
-    if (node === shares.holder) return !shares.isStopping;
+    if (node === shares.self) return !shares.isStopping;
     const links = this.#readyLinksTo(node);
     if (links.length === 0) return shares.core.space?.isReachable(node) === true;
     return links.some((link) => !shares.stoppingLinks.has(link));

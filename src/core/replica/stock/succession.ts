@@ -25,42 +25,46 @@ import type { Shares } from './shares.ts';
 /** Writes this member's part of the settlement. It does not wait for missing causes, which may be lost for good. */
 export function settleReplaced(shares: Shares, map: Path): void {
   const before = shares.ledgerOf(map);
-  const replaced = before.holders.flatMap((holder) => {
-    const successor = successorIn(shares, before, holder);
-    return successor === undefined ? [] : { holder, successor };
+  const replaced = before.holders.flatMap((shareholder) => {
+    const successor = successorIn(shares, before, shareholder);
+    return successor === undefined ? [] : { shareholder, successor };
   });
   if (replaced.length === 0 || !shares.isResident || !shares.mayWrite(map)) return;
   const listed = [...shares.core.holders.listed()].sort();
-  for (const { holder, successor } of replaced)
+  for (const { shareholder, successor } of replaced)
     if (isHeir(shares, successor, listed))
-      shares.write(shares.ledgerOf(map).reclaim(shares.holder, holder), 'inherited');
-  for (const { holder } of replaced) {
+      shares.write(shares.ledgerOf(map).reclaim(shares.self, shareholder), 'inherited');
+  for (const { shareholder } of replaced) {
     const ledger = shares.ledgerOf(map);
     // A refund that is made twice is reclaimed again, so it need not wait for a richer member that is away.
-    const present = listed.filter((member) => member === shares.holder || isPresent(shares, member));
+    const present = listed.filter((member) => member === shares.self || isPresent(shares, member));
     // All shares of a sold-out stock are zero, so they do not tell who can refund.
     const [richest] = present.toSorted((a, b) => Number(ledger.creditOf(b) - ledger.creditOf(a)));
-    if (richest === shares.holder) shares.write(ledger.refund(shares.holder, holder), 'given');
+    if (richest === shares.self) shares.write(ledger.refund(shares.self, shareholder), 'given');
   }
 }
 
 /** Whether the holder is a replaced member whose debt some member can still lower. */
-export function awaitsRefund(shares: Shares, ledger: Ledger, holder: string): boolean {
-  if (ledger.debtOf(holder) === 0n || successorIn(shares, ledger, holder) === undefined) return false;
+export function awaitsRefund(shares: Shares, ledger: Ledger, shareholder: string): boolean {
+  if (ledger.debtOf(shareholder) === 0n || successorIn(shares, ledger, shareholder) === undefined) return false;
   return [...shares.core.holders.listed()].some((member) => ledger.creditOf(member) > 0n);
 }
 
-function successorIn(shares: Shares, ledger: Ledger, holder: string): string | undefined {
-  if (shares.entryOf(holder) !== undefined) return shares.successorOf(holder);
-  if (ledger.writtenBy(holder) === 0n || shares.core.holders.listed().has(holder) || shares.isLinked(holder))
+function successorIn(shares: Shares, ledger: Ledger, shareholder: string): string | undefined {
+  if (shares.entryOf(shareholder) !== undefined) return shares.successorOf(shareholder);
+  if (
+    ledger.writtenBy(shareholder) === 0n ||
+    shares.core.holders.listed().has(shareholder) ||
+    shares.isLinked(shareholder)
+  )
     return undefined;
-  return ledger.reclaimedBy(holder).flatMap((each) => shares.successorOf(each) ?? [])[0];
+  return ledger.reclaimedBy(shareholder).flatMap((each) => shares.successorOf(each) ?? [])[0];
 }
 
 function isHeir(shares: Shares, successor: string, listed: readonly string[]): boolean {
-  if (listed.includes(successor)) return successor === shares.holder;
+  if (listed.includes(successor)) return successor === shares.self;
   // A member that is catching up may have an old share without the line that has reclaimed it.
-  return listed[0] === shares.holder && !shares.core.holders.isBehind();
+  return listed[0] === shares.self && !shares.core.holders.isBehind();
 }
 
 /** An idle copy of a space has no links. */

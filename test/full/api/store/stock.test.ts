@@ -115,7 +115,7 @@ test('a take that waits ends with its signal, its timeout and its store', async 
 test('a fetch without needs leaves the keeper idle, even if its caller never ends it', async () => {
   const stocks = stocksOf(await stockedMember());
   await stocks.fetch('closed tab', [], { sinceMs: Date.now(), isReserving: false });
-  expect(stocks.keeper.wants.isIdle).toBe(true);
+  expect(stocks.keeper.requests.isIdle).toBe(true);
 });
 
 test('a rule sees one write for a take, refuses it with its order, and is not asked about shares', async () => {

@@ -63,21 +63,21 @@ class Shop extends World {
   }
 
   /** Begins a wait. The result polls it, and runs `use` once the share is there. */
-  want(
+  request(
     node: WireNode,
     amount: number,
     use: () => unknown = () => stockOf(node).take(amount),
   ): () => string | undefined {
-    const { wants } = node.replica.stocks;
+    const { requests } = node.replica.stocks;
     const [id, now] = [String(++this.#lastId), this.now()];
     const options = { sinceMs: now.wallMs, timeoutMs: 5_000, isReserving: false };
-    node.replica.withStocks(now, () => wants.begin(id, [{ map: TEAPOT, amount }], options, now));
+    node.replica.withStocks(now, () => requests.begin(id, [{ map: TEAPOT, amount }], options, now));
     let result: string | undefined;
     return () => {
-      const outcome = result === undefined && wants.holdIfReady(id, this.now());
+      const outcome = result === undefined && requests.holdIfReady(id, this.now());
       if (outcome === false) return result;
       if (outcome === true) use();
-      wants.end(id);
+      requests.end(id);
       return (result = outcome === true ? 'done' : outcome.code);
     };
   }
@@ -89,7 +89,7 @@ class Shop extends World {
   }
 
   reserve(node: WireNode, amount: number): unknown {
-    return this.finish(this.want(node, amount, () => node.replica.stocks.reserve(TEAPOT, amount)))[0];
+    return this.finish(this.request(node, amount, () => node.replica.stocks.reserve(TEAPOT, amount)))[0];
   }
 
   claim(node: WireNode, holder: WireNode): () => string | undefined {
@@ -134,7 +134,7 @@ describe('takes', () => {
   test('three members that are cut off sell three teapots and no more', () => {
     const shop = new Shop().stocked(3);
     for (const member of shop.members) shop.isolate(member);
-    const takeAll = () => shop.finish(...shop.members.map((member) => shop.want(member, 1)));
+    const takeAll = () => shop.finish(...shop.members.map((member) => shop.request(member, 1)));
     expect([...takeAll(), ...takeAll()].join()).toBe(
       'done,done,done,ShareUnreachable,ShareUnreachable,ShareUnreachable',
     );
@@ -146,7 +146,7 @@ describe('takes', () => {
   test('of concurrent takes of all items, one succeeds and the others hear that they are sold out', () => {
     const shop = new Shop().stocked(6);
     const takers = [...shop.members, shop.leaf(shop.at(0)), shop.leaf(shop.at(1))];
-    const results = shop.finish(...takers.map((taker) => shop.want(taker, 6)));
+    const results = shop.finish(...takers.map((taker) => shop.request(taker, 6)));
     expect(results.map(String).toSorted().join()).toBe('SoldOut,SoldOut,SoldOut,SoldOut,done');
   });
 
@@ -154,14 +154,14 @@ describe('takes', () => {
     const shop = new Shop().stocked(9);
     const [near, far] = [shop.leaf(shop.at(0)), shop.leaf(shop.at(2))];
     expect([shop.reserve(far, 2), stockOf(far).share]).toEqual(['done', 2]);
-    expect(shop.finish(shop.want(near, 9))).toEqual(['done']);
+    expect(shop.finish(shop.request(near, 9))).toEqual(['done']);
   });
 
   test('a leaf returns what it fetched for a take that failed, and adds to the share of a member', () => {
     const shop = new Shop().stocked(9);
     const leaf = shop.leaf(shop.at(0));
     shop.isolate(shop.at(2));
-    expect(shop.finish(shop.want(leaf, 8))).toEqual(['ShareUnreachable']);
+    expect(shop.finish(shop.request(leaf, 8))).toEqual(['ShareUnreachable']);
     stockOf(leaf).add(4);
     expect([stockOf(leaf).share, stockOf(leaf).get()]).toEqual([0, 13]);
   });
@@ -169,7 +169,7 @@ describe('takes', () => {
   test('a holder that is silent does not keep a take from the others', () => {
     const shop = new Shop().stocked(9);
     shop.tap = ({ from, to, bytes }) => ([from, to].includes('m1') ? null : bytes);
-    expect(shop.finish(shop.want(shop.at(0), 6))).toEqual(['done']);
+    expect(shop.finish(shop.request(shop.at(0), 6))).toEqual(['done']);
   });
 
   test('a member that is connected but suspect is reported as unreachable', () => {
@@ -224,7 +224,7 @@ describe('takes', () => {
     shop.isolate(shop.at(2));
     shop.mesh();
     expect(shop.stocked(8).shares).toEqual([4, 4, 0]);
-    expect(shop.finish(shop.want(shop.leaf(shop.at(0)), 8))).toEqual(['done']);
+    expect(shop.finish(shop.request(shop.leaf(shop.at(0)), 8))).toEqual(['done']);
     expect(shop.sent.filter(({ to, message }) => to === 'm2' && message?.type === 'want')).toEqual([]);
   });
 });
@@ -276,7 +276,7 @@ describe('in the background', () => {
   test('two members that sell while the third is off keep half each', () => {
     const shop = new Shop().stocked(30);
     shop.stop(shop.at(0));
-    shop.finish(shop.want(shop.at(1), 6));
+    shop.finish(shop.request(shop.at(1), 6));
     shop.stop(shop.at(1), shop.at(2));
     expect(shop.shares).toEqual([0, 12, 12]);
   });
@@ -313,7 +313,7 @@ describe('in the background', () => {
     const { volume } = shop.at(0).replica.stocks.ledgerOf(TEAPOT);
     shop.run(5_000);
     expect([shop.shares, shop.at(0).replica.stocks.ledgerOf(TEAPOT).volume]).toEqual([[0, 0, 0], volume]);
-    expect(shop.finish(shop.want(shop.leaf(shop.at(2)), 4))).toEqual(['done']);
+    expect(shop.finish(shop.request(shop.leaf(shop.at(2)), 4))).toEqual(['done']);
   });
 
   test('a member that leaves hands over its share, and what reaches it later is reported until an operator reclaims it', () => {
@@ -404,7 +404,7 @@ describe('in the background', () => {
     shop.settle();
     member.replica.repair(shop.now());
     shop.isolate(member);
-    expect(shop.finish(shop.want(member, 3))).toEqual(['ShareUnreachable']);
+    expect(shop.finish(shop.request(member, 3))).toEqual(['ShareUnreachable']);
     shop.mesh();
     shop.run(5_000);
     expect([stockOf(member).get(), stockOf(member).share]).toEqual([7, 1]);
@@ -652,10 +652,10 @@ test.each(SEEDS)(
       };
       const actions = {
         add: () => [stockOf(node).add(amount), (totals.added += amount)],
-        take: () => polls.set(shop.want(node, amount, take), node),
+        take: () => polls.set(shop.request(node, amount, take), node),
         reserve: () =>
           polls.set(
-            shop.want(node, amount, () =>
+            shop.request(node, amount, () =>
               node.replica.stocks.reserve(TEAPOT, amount, node.role === 'leaf' && step % 2 === 0),
             ),
             node,
@@ -684,6 +684,6 @@ test.each(SEEDS)(
     expect(shop.shares.reduce((a, b) => a + b)).toBe(left);
     expect(shop.members.map(({ replica }) => replica.stocks.status)).toEqual([undefined, undefined, undefined]);
     expect(leaves.flatMap(({ store }) => [...refusalsIn(store)])).toEqual([]);
-    expect(shop.finish(shop.want(leaves[0] as WireNode, left))).toEqual(['done']);
+    expect(shop.finish(shop.request(leaves[0] as WireNode, left))).toEqual(['done']);
   },
 );

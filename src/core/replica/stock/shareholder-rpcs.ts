@@ -1,34 +1,36 @@
 /**
- * Asks the holders of a stock directly for the share that a want lacks, for pursuit.ts. Only a member does that. A leaf asks
+ * Asks the holders of a stock directly for the share that a want lacks, for request-router.ts. Only a member does that. A leaf asks
  * its members, and leaves it to them to find the holders.
  */
 import type { Ledger } from '../../../../crdts/stocks/stock-ledger.ts';
 import type { Link } from '../../sync/link.ts';
-import { type Asks, HOPS_MAX, type LinkOrder, richestFirst } from './asks.ts';
+import { type EscrowRpcs, HOPS_MAX, type LinkOrder, richestFirst } from './escrow-rpcs.ts';
 import { clamped, nodeOf, type Shares } from './shares.ts';
-import { hasComeFrom, type Want, wasAsked } from './want-state.ts';
+import { hasComeFrom, type EscrowRequest, wasAsked } from './request-state.ts';
 
-export class HolderAsks {
+export class ShareholderRpcs {
   readonly #shares: Shares;
-  readonly #asks: Asks;
+  readonly #rpcs: EscrowRpcs;
 
-  constructor(shares: Shares, asks: Asks) {
+  constructor(shares: Shares, rpcs: EscrowRpcs) {
     this.#shares = shares;
-    this.#asks = asks;
+    this.#rpcs = rpcs;
   }
 
   /**
    * Asks linked holders until their shares add up to `lacking`. These asks have no hops, so a holder gives only what it has.
    * Returns false if it asks nobody.
    */
-  askLinked(want: Want, ledger: Ledger, lacking: number, nowMs: number): boolean {
-    const links = this.#holdersFor(want, ledger).flatMap((holder) => this.#shares.linkTo(holder) ?? []);
+  askLinked(request: EscrowRequest, ledger: Ledger, lacking: number, nowMs: number): boolean {
+    const links = this.#shareholdersFor(request, ledger).flatMap(
+      (shareholder) => this.#shares.linkTo(shareholder) ?? [],
+    );
     let uncovered = lacking;
     for (const link of links.sort(inAskingOrder(ledger))) {
       if (uncovered <= 0) break;
-      if (wasAsked(want, link, 0) || (want.isReserving && isToLeaf(link))) continue;
-      const ask = this.#asks.send(link, want, 0, uncovered, nowMs);
-      want.asks.push(ask);
+      if (wasAsked(request, link, 0) || (request.isReserving && isToLeaf(link))) continue;
+      const rpc = this.#rpcs.send(link, request, 0, uncovered, nowMs);
+      request.rpcs.push(rpc);
       uncovered -= clamped(ledger.shareOf(nodeOf(link)));
     }
     return uncovered < lacking;
@@ -38,15 +40,18 @@ export class HolderAsks {
    * Whether to pass the want on to another member, which may be linked to a holder that this member cannot reach. Only the
    * first member of a want tries that.
    */
-  needsRelay(want: Want, ledger: Ledger): boolean {
-    const isFirstMember = want.hops >= HOPS_MAX;
-    return isFirstMember && this.#holdersFor(want, ledger).some((holder) => !this.#shares.isLinked(holder));
+  needsRelay(request: EscrowRequest, ledger: Ledger): boolean {
+    const isFirstMember = request.hops >= HOPS_MAX;
+    return (
+      isFirstMember && this.#shareholdersFor(request, ledger).some((shareholder) => !this.#shares.isLinked(shareholder))
+    );
   }
 
   /** Returns the other holders that have a share, without those from which the want has come. */
-  #holdersFor(want: Want, ledger: Ledger): string[] {
+  #shareholdersFor(request: EscrowRequest, ledger: Ledger): string[] {
     return ledger.holders.filter(
-      (holder) => holder !== this.#shares.holder && !hasComeFrom(want, holder) && ledger.shareOf(holder) > 0n,
+      (shareholder) =>
+        shareholder !== this.#shares.self && !hasComeFrom(request, shareholder) && ledger.shareOf(shareholder) > 0n,
     );
   }
 }

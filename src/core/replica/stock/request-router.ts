@@ -1,12 +1,12 @@
 /**
- * Decides which peers are asked for the share that a want (wants.ts) lacks, and when to give up. A leaf asks its members. A
- * member asks the holders that it is linked to (holder-asks.ts), and then the other members.
+ * Decides which peers are asked for the share that a want (escrow-requests.ts) lacks, and when to give up. A leaf asks its members. A
+ * member asks the holders that it is linked to (shareholder-rpcs.ts), and then the other members.
  */
 import type { Ledger } from '../../../../crdts/stocks/stock-ledger.ts';
-import { type Asks, HOPS_MAX, isComplete, richestFirst } from './asks.ts';
-import type { HolderAsks } from './holder-asks.ts';
+import { type EscrowRpcs, HOPS_MAX, isComplete, richestFirst } from './escrow-rpcs.ts';
+import type { ShareholderRpcs } from './shareholder-rpcs.ts';
 import { nodeOf, type Shares } from './shares.ts';
-import { hasComeFrom, type Want, wasAsked } from './want-state.ts';
+import { hasComeFrom, type EscrowRequest, wasAsked } from './request-state.ts';
 
 /** A peer that takes longer to answer may be cut off, so the next peer is asked too. */
 const PATIENCE_MS = 500;
@@ -18,18 +18,18 @@ const CONNECT_MS = 2_000;
 /** Whether a lacking want goes on waiting for its share. */
 type NextStep = 'wait' | 'giveUp';
 
-export class Pursuit {
+export class RequestRouter {
   readonly #shares: Shares;
-  readonly #asks: Asks;
+  readonly #rpcs: EscrowRpcs;
   /** Returns undefined on a leaf. */
-  readonly #holderAsks: () => HolderAsks | undefined;
+  readonly #shareholderRpcs: () => ShareholderRpcs | undefined;
   /** The monotonic time at which a link to a member last closed, or else at which the replica started. */
   #unlinkedMs: number;
 
-  constructor(shares: Shares, asks: Asks, holderAsks: () => HolderAsks | undefined, nowMs: number) {
+  constructor(shares: Shares, rpcs: EscrowRpcs, shareholderRpcs: () => ShareholderRpcs | undefined, nowMs: number) {
     this.#shares = shares;
-    this.#asks = asks;
-    this.#holderAsks = holderAsks;
+    this.#rpcs = rpcs;
+    this.#shareholderRpcs = shareholderRpcs;
     this.#unlinkedMs = nowMs;
   }
 
@@ -39,63 +39,63 @@ export class Pursuit {
   }
 
   /** Forgets the asks of the want's current attempt, so that their answers are ignored. */
-  forgetAsks(want: Want): void {
-    for (const ask of want.asks) this.#asks.forget(ask);
-    want.asks = [];
+  forgetRpcs(request: EscrowRequest): void {
+    for (const rpc of request.rpcs) this.#rpcs.forget(rpc);
+    request.rpcs = [];
   }
 
   /**
    * Takes the next step for a lacking want, which may be to ask peers. `needed` is what the want itself needs. `lacking`
    * is what this replica must receive to cover the want and all older ones.
    */
-  pursue(want: Want, needed: number, lacking: number, nowMs: number): NextStep {
+  route(request: EscrowRequest, needed: number, lacking: number, nowMs: number): NextStep {
     const shares = this.#shares;
-    const ledger = shares.ledgerOf(want.map);
+    const ledger = shares.ledgerOf(request.map);
     // The stock seems too small. But a replica that has just started or is catching up may lack the latest additions.
     if (ledger.amount < needed) return this.#waitForCatchUp(ledger, nowMs);
     // A fenced replica could not spend a gift. The fence ends when the replica has caught up with a member.
-    if (shares.isFenced(want.map)) return shares.memberLinks.length > 0 ? 'wait' : this.#waitForLink(nowMs);
-    if (nowMs < want.retryMs) return 'wait';
+    if (shares.isFenced(request.map)) return shares.memberLinks.length > 0 ? 'wait' : this.#waitForLink(nowMs);
+    if (nowMs < request.retryMs) return 'wait';
 
-    const openAsks = want.asks.filter((ask) => ask.link.state !== 'closed' && !isComplete(ask, ledger));
-    if (openAsks.some(({ sentMs }) => nowMs < sentMs + PATIENCE_MS)) return 'wait';
-    if (want.asks.length === 0) want.volumeBefore = ledger.volume;
-    const hasAsked = this.#askNext(want, ledger, lacking, nowMs);
-    if (hasAsked || openAsks.length > 0) return 'wait';
-    return this.#endAttempt(want, ledger, nowMs);
+    const openRpcs = request.rpcs.filter((rpc) => rpc.link.state !== 'closed' && !isComplete(rpc, ledger));
+    if (openRpcs.some(({ sentMs }) => nowMs < sentMs + PATIENCE_MS)) return 'wait';
+    if (request.rpcs.length === 0) request.volumeBefore = ledger.volume;
+    const hasAsked = this.#askNext(request, ledger, lacking, nowMs);
+    if (hasAsked || openRpcs.length > 0) return 'wait';
+    return this.#endAttempt(request, ledger, nowMs);
   }
 
   /** Call when nobody is left to ask and no ask is open. Schedules another attempt if that could end differently. */
-  #endAttempt(want: Want, ledger: Ledger, nowMs: number): NextStep {
+  #endAttempt(request: EscrowRequest, ledger: Ledger, nowMs: number): NextStep {
     // A peer that was asked and has kept its share needs it for an older want, or does not know of the share yet.
-    const isShareKept = want.asks.some(({ link }) => link.state !== 'closed' && ledger.shareOf(nodeOf(link)) > 0n);
-    const hasLedgerChanged = ledger.volume !== want.volumeBefore;
+    const isShareKept = request.rpcs.some(({ link }) => link.state !== 'closed' && ledger.shareOf(nodeOf(link)) > 0n);
+    const hasLedgerChanged = ledger.volume !== request.volumeBefore;
     const step = isShareKept || hasLedgerChanged ? 'wait' : this.#waitForLink(nowMs);
     if (step === 'giveUp') return 'giveUp';
-    this.forgetAsks(want);
-    want.retryMs = nowMs + RETRY_MS;
+    this.forgetRpcs(request);
+    request.retryMs = nowMs + RETRY_MS;
     return 'wait';
   }
 
   /** Sends the next asks of the current attempt. Returns false if nobody is left to ask. */
-  #askNext(want: Want, ledger: Ledger, lacking: number, nowMs: number): boolean {
-    const holderAsks = this.#holderAsks();
+  #askNext(request: EscrowRequest, ledger: Ledger, lacking: number, nowMs: number): boolean {
+    const shareholderRpcs = this.#shareholderRpcs();
     // A leaf asks its members one after another, and leaves it to them to find the holders.
-    if (holderAsks === undefined) return this.#askMember(want, ledger, HOPS_MAX, lacking, nowMs);
-    const hasAsked = holderAsks.askLinked(want, ledger, lacking, nowMs);
+    if (shareholderRpcs === undefined) return this.#askMember(request, ledger, HOPS_MAX, lacking, nowMs);
+    const hasAsked = shareholderRpcs.askLinked(request, ledger, lacking, nowMs);
     if (hasAsked) return true;
-    if (!holderAsks.needsRelay(want, ledger)) return false;
-    return this.#askMember(want, ledger, HOPS_MAX - 1, lacking, nowMs);
+    if (!shareholderRpcs.needsRelay(request, ledger)) return false;
+    return this.#askMember(request, ledger, HOPS_MAX - 1, lacking, nowMs);
   }
 
   /** Asks the richest member that has not been asked with these `hops` yet. Returns false if there is none. */
-  #askMember(want: Want, ledger: Ledger, hops: number, lacking: number, nowMs: number): boolean {
+  #askMember(request: EscrowRequest, ledger: Ledger, hops: number, lacking: number, nowMs: number): boolean {
     const [link] = this.#shares.memberLinks
-      .filter((each) => !hasComeFrom(want, nodeOf(each)) && !wasAsked(want, each, hops))
+      .filter((each) => !hasComeFrom(request, nodeOf(each)) && !wasAsked(request, each, hops))
       .sort(richestFirst(ledger));
     if (link === undefined) return false;
-    const ask = this.#asks.send(link, want, hops, lacking, nowMs);
-    want.asks.push(ask);
+    const rpc = this.#rpcs.send(link, request, hops, lacking, nowMs);
+    request.rpcs.push(rpc);
     return true;
   }
 
@@ -125,7 +125,7 @@ export class Pursuit {
     }
     space.demand();
     const isExpected = (node: string): boolean =>
-      node !== shares.holder && !shares.isLinked(node) && space.isTrusted(node);
+      node !== shares.self && !shares.isLinked(node) && space.isTrusted(node);
     return [...space.listed()].some(isExpected) ? 'wait' : 'giveUp';
   }
 }

@@ -1,6 +1,6 @@
 /**
  * Sends `want` messages, and matches the answers to them. An *ask* is one such message that this replica has sent, for a
- * want (pursuit.ts) or for a standing reserve (refills.ts).
+ * want (request-router.ts) or for a standing reserve (refills.ts).
  *
  * ⚑ stock-total: a `want` names the total that the line from its receiver to its sender should reach. So a repeated or
  * late message moves nothing more.
@@ -28,61 +28,61 @@ export interface Purpose {
   readonly isReserving: boolean;
 }
 
-export interface Ask {
+export interface EscrowRpc {
   /** The link on which the message was sent. An answer on any other link is ignored. */
   readonly link: Link;
   /** How many times the peer may pass the want on. */
   readonly hops: number;
   /** The number of the message, which the answer repeats. */
-  readonly request: number;
+  readonly number: number;
   /** The monotonic time at which the message was sent. */
   readonly sentMs: number;
   /** The peer's answer, once it has arrived. The peer's gifts may arrive after it. */
   answer?: Gave;
 }
 
-export class Asks {
+export class EscrowRpcs {
   readonly #shares: Shares;
   /** The asks of all current attempts and refills, by their request number. */
-  readonly #byRequest = new Map<number, Ask>();
+  readonly #byNumber = new Map<number, EscrowRpc>();
   /** The request number of the latest ask. */
-  #lastRequest = 0;
+  #lastNumber = 0;
 
   constructor(shares: Shares) {
     this.#shares = shares;
   }
 
   /** Asks the peer for `amount` more than it has given so far, and registers the ask for its answer. */
-  send(link: Link, purpose: Purpose, hops: number, amount: number, nowMs: number): Ask {
+  send(link: Link, purpose: Purpose, hops: number, amount: number, nowMs: number): EscrowRpc {
     const shares = this.#shares;
     const { map, sinceMs, isReserving } = purpose;
-    this.#lastRequest++;
-    const request = this.#lastRequest;
-    const givenSoFar = shares.ledgerOf(map).givenBy(nodeOf(link), shares.holder);
+    this.#lastNumber++;
+    const number = this.#lastNumber;
+    const givenSoFar = shares.ledgerOf(map).givenBy(nodeOf(link), shares.self);
     const total = clamped(givenSoFar + BigInt(amount));
     const path = fromByteString(map);
     const origin = unhex(purpose.origin);
     const { shard } = shares.core.engine;
-    shares.send(link, { type: 'want', shard, request, path, total, sinceMs, origin, hops, isReserving });
+    shares.send(link, { type: 'want', shard, request: number, path, total, sinceMs, origin, hops, isReserving });
     shares.core.count('stock: want sent');
-    const ask = { link, hops, request, sentMs: nowMs };
-    this.#byRequest.set(request, ask);
-    return ask;
+    const rpc = { link, hops, number, sentMs: nowMs };
+    this.#byNumber.set(number, rpc);
+    return rpc;
   }
 
   /** Handles a peer's `gave`. The answer to an ask that was forgotten is ignored. */
   answered(link: Link, message: Gave): void {
-    const ask = this.#byRequest.get(message.request);
-    if (ask?.link === link) ask.answer = message;
+    const rpc = this.#byNumber.get(message.request);
+    if (rpc?.link === link) rpc.answer = message;
   }
 
-  forget({ request }: Ask): void {
-    this.#byRequest.delete(request);
+  forget({ number }: EscrowRpc): void {
+    this.#byNumber.delete(number);
   }
 }
 
 /** Whether the peer has answered, and this ledger shows the gifts and takes that the peer's ledger had then. */
-export const isComplete = ({ link, answer }: Ask, ledger: Ledger): boolean =>
+export const isComplete = ({ link, answer }: EscrowRpc, ledger: Ledger): boolean =>
   answer !== undefined && ledger.writtenBy(nodeOf(link)) >= answer.written && ledger.taken >= answer.taken;
 
 export type LinkOrder = (a: Link, b: Link) => number;

@@ -1,5 +1,5 @@
 /**
- * The state of one want (wants.ts).
+ * The state of one want (escrow-requests.ts).
  *
  * An own want goes through these states (see `WantState`). A peer's want is `lacking` until it is answered and removed.
  *
@@ -8,7 +8,7 @@
  */
 import type { HearsayError } from '../../../../crdts/errors/error.ts';
 import type { Link } from '../../sync/link.ts';
-import type { Ask, Purpose } from './asks.ts';
+import type { EscrowRpc, Purpose } from './escrow-rpcs.ts';
 
 /**
  * - `lacking`: this replica's share does not cover the want.
@@ -18,18 +18,18 @@ import type { Ask, Purpose } from './asks.ts';
  * - An error: the want has failed, and the error waits for the caller. The want no longer keeps a share from peers.
  *   A corrupt ledger fails a want in any state.
  */
-type WantState = 'lacking' | 'ready' | 'held' | HearsayError;
+type RequestState = 'lacking' | 'ready' | 'held' | HearsayError;
 
 /** Where the answer to a peer's want goes. */
-export interface Asker {
+export interface Requester {
   readonly link: Link;
   /** The number that the peer has given to its message. */
-  readonly request: number;
+  readonly rpcNumber: number;
 }
 
-interface NewWant extends Purpose {
+interface NewRequest extends Purpose {
   /** The peer that asks. Null for an own want. */
-  readonly asker: Asker | null;
+  readonly requester: Requester | null;
   /** For an own want, the share that the caller needs. For a peer's want, the total that all gifts to it should reach. */
   readonly amount: number;
   /** How many more times the want may be passed on. */
@@ -37,26 +37,26 @@ interface NewWant extends Purpose {
 }
 
 /** A want is pursued in *attempts*. In one attempt, no link is asked twice with the same number of hops. */
-export interface Want extends NewWant {
-  state: WantState;
+export interface EscrowRequest extends NewRequest {
+  state: RequestState;
   /** The monotonic time at which a `lacking` want fails, or a `held` want is dropped. */
   deadlineMs: number;
   /** The asks of the current attempt. */
-  asks: Ask[];
+  rpcs: EscrowRpc[];
   /** The monotonic time before which the next attempt does not begin. */
   retryMs: number;
   /** `Ledger.volume` when the current attempt began. If the volume differs later, the ledger has changed meanwhile. */
   volumeBefore: bigint;
 }
 
-export function newWant(fields: NewWant, deadlineMs: number): Want {
-  return { ...fields, state: 'lacking', deadlineMs, asks: [], retryMs: 0, volumeBefore: 0n };
+export function newRequest(fields: NewRequest, deadlineMs: number): EscrowRequest {
+  return { ...fields, state: 'lacking', deadlineMs, rpcs: [], retryMs: 0, volumeBefore: 0n };
 }
 
 /** Whether the node has started the want, or has passed it to this replica. */
-export const hasComeFrom = ({ origin, asker }: Want, node: string): boolean =>
-  node === origin || node === asker?.link.info?.node;
+export const hasComeFrom = ({ origin, requester }: EscrowRequest, node: string): boolean =>
+  node === origin || node === requester?.link.info?.node;
 
 /** Whether the current attempt has asked on this link, with this number of hops. */
-export const wasAsked = ({ asks }: Want, link: Link, hops: number): boolean =>
-  asks.some((ask) => ask.link === link && ask.hops === hops);
+export const wasAsked = ({ rpcs }: EscrowRequest, link: Link, hops: number): boolean =>
+  rpcs.some((rpc) => rpc.link === link && rpc.hops === hops);
