@@ -1,7 +1,13 @@
 /**
- * A member *audits* a stock at each review (reviews.ts): it records the problems that `StockStatus` counts. The richest
- * member also pays each debt, so that the shares add up to the amount again. A debt is an overdraft, or comes from a take
- * that had already happened. Before that, the balances of replaced members are settled (succession.ts).
+ * Checks a stock for problems, and settles its debts. A member *audits* a stock at each review (reviews.ts), and
+ * records the problems that `StockStatus` counts.
+ *
+ * A shareholder is in *debt* if it has spent more than its share. That is either an overdraft, as after a disk was
+ * rolled back, or the result of a take that had already happened and so needed no share. While a debt is unpaid, the
+ * other balances add up to more than is left. The richest member therefore pays the debt from its own share. For
+ * example, the balances of A, B and C are 5, 1 and −2, and 4 items are left. A pays 2, which leaves 3, 1 and 0.
+ *
+ * Before that, the audit settles the balances of the members that a restore has replaced (succession.ts).
  */
 import { endOfPrefix, type Path } from '../../../../crdts/encoding/path.ts';
 import type { Ledger } from '../../../../crdts/stocks/stock-ledger.ts';
@@ -14,9 +20,11 @@ const FOUND_MAX = 50_000;
 
 /** The numbers of stocks that need an operator's attention. `inspect().stocks()` has the details. */
 export interface StockStatus {
-  /** A holder has taken more than its share, because its disk was cloned or rolled back, or its share was reclaimed. */
+  /**
+   * A replica has taken more than its share, because its disk was cloned or rolled back, or its share was reclaimed.
+   */
   readonly overdrawn: number;
-  /** Those of them whose other shares have not covered that yet. */
+  /** The overdrawn stocks in which the other shares have not paid for the overdraft yet. */
   readonly unpaid: number;
   /** A share belongs to a node that was removed, has left, or does not hold the space. See `reclaimStock`. */
   readonly stranded: number;
@@ -50,7 +58,10 @@ export class StockAudits {
     };
   }
 
-  /** Records the problems of the stock and pays its debts, or does neither if a debt may not be real. Call again then. */
+  /**
+   * Records the problems of the stock and pays its debts. If a debt may be only apparent, this does neither and returns
+   * `postponed`. The caller must then try again later.
+   */
   audit(map: Path): 'done' | 'postponed' {
     const shares = this.#shares;
     settleReplaced(shares, map);
@@ -93,7 +104,10 @@ export class StockAudits {
     setFound(this.#found.unpaid, map, unpaid.length > 0);
   }
 
-  /** Only the richest of the `listed` members pays, connected or not. Otherwise every member would pay the same debt. */
+  /**
+   * Pays the debts if this member is the richest of those that hold the space (`listed`), whether or not they are
+   * connected. Otherwise several members would pay the same debt.
+   */
   #payIfRichest(map: Path, ledger: Ledger, debtors: readonly string[], listed: ReadonlySet<string>): void {
     const shares = this.#shares;
     if (!shares.isResident || !shares.mayWrite(map)) return;
@@ -103,8 +117,8 @@ export class StockAudits {
   }
 
   /**
-   * Whether nobody can be expected to sell this holder's share: the holder is a member that is no longer `listed`, or a
-   * removed leaf, and it is not connected. A leaf that is merely offline may come back.
+   * Whether nobody can be expected to sell this shareholder's share. That is so for a member that no longer holds the
+   * space, and for a removed leaf, unless they are still connected. A leaf that is merely offline may come back.
    */
   #isGone(shareholder: string, listed: ReadonlySet<string>): boolean {
     const shares = this.#shares;
@@ -115,8 +129,8 @@ export class StockAudits {
   }
 
   /**
-   * Whether this replica has every event that the senders of the stock's records had seen. A record keeps those that the
-   * replica lacks as its causal context.
+   * Whether this replica has every event that the senders of the stock's records had seen. A record keeps the events
+   * that this replica lacks as its causal context, so it is enough to compare that context with the replica's clock.
    */
   #hasAllCauses(map: Path): boolean {
     const { engine } = this.#shares.core;
@@ -129,7 +143,7 @@ export class StockAudits {
   }
 }
 
-/** Adds the stock to `found` if there is room, or removes it. */
+/** Adds the stock to `found` if it has the problem and the set has room. Removes it if it does not have the problem. */
 function setFound(found: Set<Path>, map: Path, isFound: boolean): void {
   if (!isFound) found.delete(map);
   else if (found.size < FOUND_MAX) found.add(map);

@@ -1,9 +1,10 @@
 /**
- * The gifts that only a member makes in a review (reviews.ts).
+ * Makes the gifts of a member's reviews (reviews.ts).
  *
- * - A resident member evens out the shares, and may hand its own over when it closes. fair-shares.ts has the amounts.
- * - A *guest*, which is a member that leaves or does not hold the space, returns everything. It *owes* a share that it
- *   cannot return yet, so that its copy is not erased with the share in it.
+ * - A *resident* member holds the space and is not leaving. It evens out the members' shares, so that each can sell
+ *   during a partition, and it may hand its own share over when it closes. fair-shares.ts calculates the amounts.
+ * - A *guest* is a member that is leaving or does not hold the space. It gives its whole share to a resident member. If
+ *   it cannot do so yet, it *owes* the share. That keeps its copy of the space from being erased with the share in it.
  */
 import type { Path } from '../../../../crdts/encoding/path.ts';
 import type { Ledger } from '../../../../crdts/stocks/stock-ledger.ts';
@@ -12,7 +13,10 @@ import { richestOf, type Shares } from './shares.ts';
 
 export class Balancer {
   readonly #shares: Shares;
-  /** The stocks whose share a guest could not return at the last review, for lack of a member or because of a fence. */
+  /**
+   * The stocks whose share this guest could not give back at the last review, because no member could take it or
+   * because the stock was fenced.
+   */
   readonly #owed = new Set<Path>();
 
   constructor(shares: Shares) {
@@ -21,7 +25,10 @@ export class Balancer {
 
   // ---------------------------------------------------------------- on a resident member
 
-  /** On the richest of the connected members: fills up the others, if the shares are too uneven. */
+  /**
+   * Gives part of this member's share to the `receivers`, if the shares are too uneven. Only the richest of the
+   * connected members acts, so that two members do not fill up the same share.
+   */
   evenOut(map: Path, receivers: readonly string[]): void {
     const shares = this.#shares;
     const ledger = shares.ledgerOf(map);
@@ -36,7 +43,7 @@ export class Balancer {
     this.#give(map, giftsToEvenOut(division, this.#unreservedOf(map)));
   }
 
-  /** On a member that closes: divides what it has not reserved among the members that stay. */
+  /** Divides all that this member has not reserved among the members that stay. Call it when this member closes. */
   giveAll(map: Path, receivers: readonly string[]): void {
     this.#give(map, spread(this.#unreservedOf(map), sharesOf(receivers, this.#shares.ledgerOf(map))));
   }
@@ -52,12 +59,15 @@ export class Balancer {
 
   // ---------------------------------------------------------------- on a guest
 
-  /** Whether this guest still has a share that it could not return. */
+  /** Whether this guest still has a share that it could not give back. */
   get isOwing(): boolean {
     return this.#owed.size > 0;
   }
 
-  /** Call at the start of every review. A fenced guest owes its share, because the review cannot return it. */
+  /**
+   * Call at the start of every review. If the stock is fenced, the review ends before `returnEverything`, so a guest's
+   * share is recorded as owed here.
+   */
   beginReview(map: Path): void {
     const shares = this.#shares;
     this.#owed.delete(map);

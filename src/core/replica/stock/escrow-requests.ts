@@ -1,16 +1,24 @@
 /**
- * Fetches shares from other replicas, and gives shares to the replicas that ask. A *want* is one need for an amount of
- * one stock. An *own want* is that of a caller on this replica, such as a take. A *peer's want* has come in a message.
- * request-state.ts has the states of a want, and request-router.ts decides which peers are asked for it.
+ * Serves the requests for escrow on one replica: it fetches shares from other replicas, and gives shares to the
+ * replicas that need them. keeper.ts introduces stocks, shares and ledgers.
  *
- *     leaf ──want──▶ member ──want──▶ a holder that it is linked to
- *                       └─────want──▶ another member ──want──▶ a holder that only this one is linked to
+ * A *request for escrow* is one need for an amount of one stock. It exists only in memory (request-state.ts). A *local
+ * request* comes from a caller on this replica, such as a take that exceeds the replica's share. A *peer's request* has
+ * arrived in the message `want`. If this replica's share cannot cover a request, request-router.ts chooses the peers to
+ * ask, and escrow-rpcs.ts sends them a `want` in turn:
  *
- * Each replica gives what it has at once, passes on what arrives later, and then answers with `gave`. The gift itself is
- * a line of the ledger, and syncs like any record.
+ *     leaf ──want──▶ member ──want──▶ a shareholder that the member is linked to
+ *                       └─────want──▶ another member ──want──▶ a shareholder that only this one is linked to
  *
- * ⚑ stock-oldest: all replicas order wants by their start, and do not give a peer what older wants need. Otherwise two
- * takes of the last items could swap their shares for ever.
+ * Each replica gives what it can spare at once, passes on what it receives later, and then answers with the message
+ * `gave`. The answer carries no share. A gift is a line of the ledger, and is replicated like any other record.
+ *
+ * ⚑ stock-oldest: all replicas sort requests by the time at which they began, and do not give a peer what older
+ * requests need. Otherwise two takes of the last items could swap their shares for ever.
+ *
+ * For example, A and B each have a share of 3. A begins a take of 5, B begins another a moment later, and each asks the
+ * other for 2. A gives nothing, because its own request is older. B gives 2, because A's request comes before its own.
+ * So A's take succeeds, and B's fails with `SoldOut` when B learns that only 1 is left.
  */
 import { refuseUnless, toByteString } from '../../../../crdts/encoding/bytes.ts';
 import { HearsayError } from '../../../../crdts/errors/error.ts';
@@ -27,12 +35,18 @@ import { type Requester, newRequest, type EscrowRequest } from './request-state.
 
 /** The most callers that may wait for shares on one replica. */
 export const WAITING_MAX = 1_000;
-/** The most wants that a member passes on, in all and for one link. It answers further wants from its own share. */
+/**
+ * A member passes a peer's request on only while it has fewer unanswered ones than these limits, in all and from that
+ * link. Beyond them, it answers from its own share.
+ */
 const RELAYED_MAX = 2_000;
 const RELAYED_A_LINK_MAX = 200;
-/** How long a peer's want is pursued, for each hop that it has left. Two hops are within a take's default timeout. */
+/**
+ * How long this replica works on a peer's request, for each hop that the request has left. Two hops take 3 s, which is
+ * within the default timeout of a take.
+ */
 const RELAY_MS_A_HOP = 1_500;
-/** How long wants are kept for a caller that never says that it is done, such as a closed tab. */
+/** How long requests are kept for a caller that never calls `end`, such as a tab that was closed. */
 const HOLD_MS = 2_000;
 
 /** An amount that this replica's share of the stock in `map` must reach. */
@@ -42,24 +56,30 @@ export interface Need {
 }
 
 export interface RequestOptions {
-  /** When the caller began to wait, by the wall clock. */
+  /** The wall clock time at which the caller began to wait. Older requests are served first. */
   readonly sinceMs: number;
-  /** How long the shares are pursued from now. */
+  /** How long this replica tries to get the shares, counted from now. */
   readonly timeoutMs: number;
-  /** A reservation leaves the shares of other leaves alone. */
+  /** Whether the shares are for a reservation instead of a take. Other leaves are then not asked for their shares. */
   readonly isReserving: boolean;
 }
 
 export class EscrowRequests {
   readonly #shares: Shares;
   readonly #router: RequestRouter;
-  /** Called when a stock has no wants left. */
+  /** Called when the last request of a stock has ended. */
   readonly #ended: (map: Path) => void;
-  /** The own wants and peers' wants of each stock, oldest first. A list is replaced, never changed, so a loop may remove wants. */
+  /**
+   * The local requests and the peers' requests of each stock, oldest first. A list is replaced instead of changed, so a
+   * loop over it may remove requests.
+   */
   readonly #byStock = new Map<Path, readonly EscrowRequest[]>();
-  /** The own wants, by the id of their caller. A failed want stays here until `end`. */
+  /**
+   * The local requests, by the id of their caller. A failed request stays here until `end`, so that the caller can read
+   * its error.
+   */
   readonly #byCaller = new Map<string, readonly EscrowRequest[]>();
-  /** The number of peers' wants that are not answered yet, by link and in all. */
+  /** The number of peers' requests that are not answered yet, for each link and in all. */
   readonly #relayedCounts = new WeakMap<Link, number>();
   #relayedCount = 0;
   /** The monotonic time of the last `advance`. */
@@ -71,17 +91,17 @@ export class EscrowRequests {
     this.#ended = ended;
   }
 
-  /** Whether there are no wants and no callers. */
+  /** Whether there are no requests and no callers. */
   get isIdle(): boolean {
     return this.#byStock.size === 0 && this.#byCaller.size === 0;
   }
 
-  /** Whether the stock has a want that has not failed. */
+  /** Whether the stock has a request that has not failed. */
   has(map: Path): boolean {
     return this.#byStock.has(map);
   }
 
-  /** The stocks that have a want. A share of them may be on its way here. */
+  /** The stocks that have a request. A share of each may be on its way here. */
   get awaited(): Path[] {
     return [...this.#byStock.keys()];
   }
@@ -91,9 +111,12 @@ export class EscrowRequests {
     return this.isIdle ? Number.POSITIVE_INFINITY : this.#advancedMs + RETRY_MS;
   }
 
-  // ---------------------------------------------------------------- own wants
+  // ---------------------------------------------------------------- local requests
 
-  /** Replaces the needs of the caller `id`. Nobody is asked until `advance`. Throws `Overloaded`. */
+  /**
+   * Begins one local request for each need, and drops any earlier requests of the caller `id`. No peer is asked until
+   * `advance`. The caller then polls `holdIfReady`, and finally calls `end`. Throws `Overloaded`.
+   */
   begin(id: string, needs: readonly Need[], { sinceMs, timeoutMs, isReserving }: RequestOptions, now: Now): void {
     this.end(id);
     if (this.#byCaller.size >= WAITING_MAX) {
@@ -107,8 +130,9 @@ export class EscrowRequests {
   }
 
   /**
-   * If all shares of the caller `id` are here, holds them until `end` or for `HOLD_MS`, and returns true. Returns false
-   * while a share is lacking, and the error if a share cannot be had.
+   * Returns true if this replica's shares cover all needs of the caller `id`. Those shares are then held for the
+   * caller, until `end` or for `HOLD_MS`. Returns false while a share is still lacking, and an error if a share cannot
+   * be had.
    */
   holdIfReady(id: string, { monoMs }: Now): boolean | HearsayError {
     const requests = this.#byCaller.get(id);
@@ -123,7 +147,7 @@ export class EscrowRequests {
     return true;
   }
 
-  /** Drops the wants of the caller `id`, in whatever state they are. Does nothing for an unknown caller. */
+  /** Drops the requests of the caller `id`, in whatever state they are. Does nothing for an unknown caller. */
   end(id: string): void {
     for (const request of this.#byCaller.get(id) ?? []) this.#remove(request);
     this.#byCaller.delete(id);
@@ -134,7 +158,7 @@ export class EscrowRequests {
     this.#byStock.set(request.map, [...others, request].sort(byAge));
   }
 
-  /** It is safe to call twice. A failed own want is removed when it fails, and again at `end`. */
+  /** It is safe to call this twice. A local request that fails is removed at that moment, and again at `end`. */
   #remove(request: EscrowRequest): void {
     this.#router.forgetRpcs(request);
     const requests = this.#byStock.get(request.map);
@@ -150,7 +174,10 @@ export class EscrowRequests {
 
   // ---------------------------------------------------------------- messages
 
-  /** Handles a peer's `want`. Nothing is given until `advance`. Throws `Malformed`. */
+  /**
+   * Handles a peer's `want` by adding a request. Nothing is given until `advance`. If this replica does not hold the
+   * stock, or the peer has no right to it, the peer is answered at once and gets nothing. Throws `Malformed`.
+   */
   received(link: Link, message: Want, { monoMs }: Now): void {
     const { core } = this.#shares;
     const map = toByteString(message.path);
@@ -165,7 +192,7 @@ export class EscrowRequests {
     const mayRelay = core.role === 'member' && countOfLink < RELAYED_A_LINK_MAX && this.#relayedCount < RELAYED_MAX;
     const hops = mayRelay ? Math.min(message.hops, HOPS_MAX) : 0;
     this.#countRelayed(link, 1);
-    // A want without hops is overdue at once. So it gets what this replica can spare, and nobody else is asked.
+    // A request without hops is overdue at once. So it gets what this replica can spare, and nobody else is asked.
     const deadlineMs = monoMs + hops * RELAY_MS_A_HOP;
     const origin = hex(message.origin);
     this.#add(newRequest({ map, sinceMs, origin, isReserving, requester, amount: total, hops }, deadlineMs));
@@ -188,7 +215,7 @@ export class EscrowRequests {
 
   // ---------------------------------------------------------------- dividing this replica's share
 
-  /** Drops the callers that seem to have gone, and then serves the wants of every stock. */
+  /** Drops the callers that seem to have gone, and then serves the requests of every stock. */
   advance({ monoMs }: Now): void {
     this.#advancedMs = monoMs;
     for (const [id, requests] of this.#byCaller)
@@ -204,17 +231,17 @@ export class EscrowRequests {
   }
 
   /**
-   * Divides this replica's share among the wants of one stock, oldest first, and pursues what they lack.
+   * Divides this replica's share among the requests of one stock, oldest first, and asks peers for what they lack.
    *
-   * Suppose that the share is 3, and the oldest want is a take of 5. The take is lacking, and claims 5. A younger want
-   * of a peer then gets nothing, so that the take needs only 2 more. Claims do not bind own wants: a younger take of 1
-   * on this replica is ready.
+   * Suppose that the share is 3, and the oldest request is for a take of 5. That request is lacking, and claims 5. A
+   * younger request of a peer then gets nothing, so that the take needs only 2 more. Such a claim restricts only gifts
+   * to peers: a younger take of 1 on this replica is ready at once.
    */
   #serve(map: Path, requests: readonly EscrowRequest[], nowMs: number): void {
     const shares = this.#shares;
-    // The part of the share that is neither given away nor set aside for an own want that it covers.
+    // The part of the share that is neither given away nor set aside for a local request that it covers.
     let left = shares.spendableOf(map);
-    // The sum that the older wants need, without those that are covered. It may exceed `left`.
+    // The sum that the older requests need, not counting those that are covered. It may exceed `left`.
     let claimed = 0;
     for (const request of requests) {
       const { requester } = request;
@@ -248,7 +275,10 @@ export class EscrowRequests {
     }
   }
 
-  /** Returns what is missing from the total of a peer's want, but no more than the other holders have together. */
+  /**
+   * Returns how much this replica must still give to reach the total that a peer's request names. The result is limited
+   * to what exists outside the peer's own share, because nobody could supply more.
+   */
   #owedTo({ link }: Requester, { map, amount: total }: EscrowRequest): number {
     if (link.state === 'closed') return 0;
     const ledger = this.#shares.ledgerOf(map);
@@ -261,21 +291,21 @@ export class EscrowRequests {
     return { written: clamped(ledger.writtenBy(this.#shares.self)), taken: clamped(ledger.taken) };
   }
 
-  /** Ends a peer's want, whether or not the peer has got all that it asked for. */
+  /** Ends a peer's request and answers it, whether or not the peer has got all that it asked for. */
   #answer(request: EscrowRequest, requester: Requester, sums: Sums): void {
     this.#remove(request);
     this.#countRelayed(requester.link, -1);
     if (requester.link.state !== 'closed') this.#sendGave(requester, sums);
   }
 
-  /** Ends a want whose share cannot be had. */
+  /** Ends a request whose share cannot be had. A local request fails, and a peer's request is answered. */
   #giveUp(request: EscrowRequest): void {
     if (request.requester === null)
       this.#fail(request, refusalOf(this.#shares, request.map, request.amount, request.isReserving));
     else this.#answer(request, request.requester, this.#sumsOf(request.map));
   }
 
-  /** Ends a want without reading its ledger, which is corrupt. */
+  /** Like `#giveUp`, but does not read the ledger, which is corrupt. */
   #failAsCorrupt(request: EscrowRequest, corruption: HearsayError): void {
     if (request.requester === null) this.#fail(request, corruption);
     else this.#answer(request, request.requester, NO_SUMS);
@@ -287,18 +317,22 @@ export class EscrowRequests {
   }
 }
 
-/** What a `gave` reports of its sender's ledger: the sum of the sender's own lines, and the sum of all takes. */
+/**
+ * What a `gave` reports of its sender's ledger: the sum of the sender's own lines, and the sum of all takes. The
+ * receiver waits until its own ledger has reached both, because the answer may overtake those records.
+ */
 type Sums = Pick<Gave, 'written' | 'taken'>;
 
 /** With these sums, the peer waits for no records. */
 const NO_SUMS: Sums = { written: 0, taken: 0 };
 
 /**
- * Whether the caller of an own want seems to have gone. The deadline of a `held` want includes `HOLD_MS`. Any other want
- * stays that long after its deadline, so that the caller can collect the outcome.
+ * Whether the caller of a local request seems to have gone. The deadline of a `held` request already includes
+ * `HOLD_MS`. Any other request stays that long after its deadline, so that the caller can collect the outcome.
  */
 const isAbandoned = ({ state, deadlineMs }: EscrowRequest, nowMs: number): boolean =>
   nowMs >= deadlineMs + (state === 'held' ? 0 : HOLD_MS);
 
+/** Sorts the oldest request first. The id of the origin breaks ties, so that all replicas use the same order. */
 const byAge = (a: EscrowRequest, b: EscrowRequest): number =>
   a.sinceMs - b.sinceMs || (a.origin < b.origin ? -1 : Number(a.origin > b.origin));

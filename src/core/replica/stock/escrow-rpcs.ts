@@ -1,9 +1,12 @@
 /**
- * Sends `want` messages, and matches the answers to them. An *ask* is one such message that this replica has sent, for a
- * want (request-router.ts) or for a standing reserve (refills.ts).
+ * Sends the RPCs that ask a peer for escrow, and matches the answers to them. One RPC is a `want` message and the
+ * `gave` that answers it. It serves either a request for escrow (request-router.ts), which may need several RPCs, or
+ * the refill of a standing reserve (refills.ts).
  *
- * ⚑ stock-total: a `want` names the total that the line from its receiver to its sender should reach. So a repeated or
- * late message moves nothing more.
+ * ⚑ stock-total: a `want` names the total that the gifts from its receiver to its sender should reach, instead of an
+ * amount to add. So a repeated or late message moves nothing more. For example, B has given 7 to A in the past, and A
+ * needs 3 more. A sends the total 10, and B gives 3. If the message arrives again, B's gifts already add up to 10, and
+ * B gives nothing.
  */
 import { fromByteString } from '../../../../crdts/encoding/bytes.ts';
 import type { Path } from '../../../../crdts/encoding/path.ts';
@@ -13,25 +16,31 @@ import { unhex } from '../../protocol/terms.ts';
 import type { Link } from '../../sync/link.ts';
 import { clamped, nodeOf, type Shares } from './shares.ts';
 
-/** How often a want is passed on: by a leaf's member to another member, and by that member to a holder. */
+/** How often a request can be passed on: by a leaf's member to another member, and by that member to a shareholder. */
 export const HOPS_MAX = 2;
 
-/** What stays the same while a want is passed from replica to replica. */
+/** The properties of a request that stay the same while it is passed from replica to replica. */
 export interface Purpose {
   /** The path of the map that holds the stock. */
   readonly map: Path;
-  /** When the first caller began to wait, by its wall clock. Older wants are served first. */
+  /** When the original caller began to wait, by its own wall clock. Older requests are served first. */
   readonly sinceMs: number;
-  /** The id of the first caller's node. It orders wants of the same age, and that node is never asked. */
+  /**
+   * The id of the original caller's node. It breaks ties between requests of the same age. That node is never asked.
+   */
   readonly origin: string;
-  /** Whether the share is for a reservation. Leaves are then not asked. */
+  /** Whether the share is for a reservation instead of a take. Leaves are then not asked for their shares. */
   readonly isReserving: boolean;
 }
 
+/** One `want` that this replica has sent, and its answer. */
 export interface EscrowRpc {
   /** The link on which the message was sent. An answer on any other link is ignored. */
   readonly link: Link;
-  /** How many times the peer may pass the want on. */
+  /**
+   * How many times the request may be passed on, beginning with the peer. With 0, the peer gives only from its own
+   * share.
+   */
   readonly hops: number;
   /** The number of the message, which the answer repeats. */
   readonly number: number;
@@ -43,16 +52,16 @@ export interface EscrowRpc {
 
 export class EscrowRpcs {
   readonly #shares: Shares;
-  /** The asks of all current attempts and refills, by their request number. */
+  /** The RPCs whose answers are still of interest, by their number. */
   readonly #byNumber = new Map<number, EscrowRpc>();
-  /** The request number of the latest ask. */
+  /** The number of the latest RPC. */
   #lastNumber = 0;
 
   constructor(shares: Shares) {
     this.#shares = shares;
   }
 
-  /** Asks the peer for `amount` more than it has given so far, and registers the ask for its answer. */
+  /** Asks the peer for `amount` more than it has given so far. The RPC stays registered until `forget` is called. */
   send(link: Link, purpose: Purpose, hops: number, amount: number, nowMs: number): EscrowRpc {
     const shares = this.#shares;
     const { map, sinceMs, isReserving } = purpose;
@@ -70,7 +79,7 @@ export class EscrowRpcs {
     return rpc;
   }
 
-  /** Handles a peer's `gave`. The answer to an ask that was forgotten is ignored. */
+  /** Handles a peer's `gave`. The answer to an RPC that was forgotten is ignored. */
   answered(link: Link, message: Gave): void {
     const rpc = this.#byNumber.get(message.request);
     if (rpc?.link === link) rpc.answer = message;
@@ -81,12 +90,16 @@ export class EscrowRpcs {
   }
 }
 
-/** Whether the peer has answered, and this ledger shows the gifts and takes that the peer's ledger had then. */
+/**
+ * Whether the RPC can bring nothing more. The answer alone does not show that, because it may overtake the peer's
+ * gifts. So this ledger must also have the gifts and takes that the peer's ledger had when it answered.
+ */
 export const isComplete = ({ link, answer }: EscrowRpc, ledger: Ledger): boolean =>
   answer !== undefined && ledger.writtenBy(nodeOf(link)) >= answer.written && ledger.taken >= answer.taken;
 
 export type LinkOrder = (a: Link, b: Link) => number;
 
+/** Returns a comparator that puts the link to the peer with the largest share first. */
 export function richestFirst(ledger: Ledger): LinkOrder {
   return (a, b) => Number(ledger.shareOf(nodeOf(b)) - ledger.shareOf(nodeOf(a)));
 }

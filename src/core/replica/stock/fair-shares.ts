@@ -1,19 +1,24 @@
 /**
- * Decides how members divide a stock, so that any majority of them can sell half of it. These functions only calculate.
- * balancer.ts and stopping.ts act on the results.
+ * Calculates how members divide a stock, so that any majority of them can sell half of it while the others are off.
+ * These functions have no effects. balancer.ts and stopping.ts act on their results.
  *
- * A majority has half if no minority has more than half. Two rules keep that true while machines go off and on:
+ * Every majority has at least half if no minority has more than half. Two rules keep that true while machines are
+ * switched off and on:
  *
- * - The richest connected member evens out the shares as soon as it belongs to a minority with more than half. This does
- *   not wait for a clean stop, so it also covers a power cut, members that stop together, and idle spaces.
- * - A member that stops hands its share over only if all others stay. Later ones keep theirs.
+ * - The richest connected member evens out the shares as soon as it belongs to a minority that has more than half. This
+ *   does not wait for a clean stop, so it also covers a power cut, members that stop together, and idle spaces.
+ * - A member that stops hands its share over only if all other members keep running. Members that stop later keep
+ *   theirs.
  *
- * Three members have 10 each. The first stops, which leaves 0, 15 and 15. The other two keep their 15 when they stop.
- * Handing over for as long as a majority stays would be worse: three of five members would end with a third each, and
- * the other two, with one of those, are a majority too.
+ * For example, three members have 10 each. The first stops and hands over, which leaves 0, 15 and 15. The other two
+ * keep their 15 when they stop. Whichever two members start the next morning, they can sell at least 15 of the 30.
  *
- * Known limit: an absent member's share does not shrink with the sales of the others, and it gets no part of an addition.
- * docs/lan/STOCK.md has the resulting bounds, and test/quick/core/replica/fair-shares.test.ts checks them.
+ * It would be worse to hand over for as long as a majority keeps running. Of five members, two would hand over, and the
+ * other three would end with a third each. The two empty members and one of the others are also a majority, and could
+ * sell only a third.
+ *
+ * Known limit: the share of an absent member does not shrink when the others sell, and that member gets no part of an
+ * addition. docs/lan/STOCK.md has the resulting bounds, and test/quick/core/replica/fair-shares.test.ts checks them.
  */
 
 /** An amount for each member, by its id. */
@@ -21,11 +26,11 @@ export type Amounts = ReadonlyMap<string, bigint>;
 
 /** The shares of all members that hold the stock's space, as one of them sees them. */
 export interface Division {
-  /** The share of the richest connected member, which decides. */
+  /** The share of this member, which is the richest connected one and therefore decides. */
   readonly own: bigint;
-  /** The other connected members that may be given a share. */
+  /** The shares of the other connected members that may be given more. */
   readonly connected: Amounts;
-  /** The shares of all remaining members. */
+  /** The shares of all remaining members, which cannot be given anything now. */
   readonly absent: readonly bigint[];
 }
 
@@ -34,11 +39,13 @@ export const mayHandOver = (memberCount: number, stayingCount: number): boolean 
   stayingCount > 0 && stayingCount === memberCount - 1;
 
 /**
- * Returns the gifts of the richest connected member, which add up to at most `spare`. It keeps an even share, and raises
- * nobody above itself. So each gift makes the shares more even, and no gift comes back.
+ * Returns the gifts by which the richest connected member evens out the shares. They add up to at most `spare`. The
+ * member keeps at least the average of the connected members, and raises nobody above itself. So each gift makes the
+ * shares more even, and no gift is ever given back.
  *
- * While no minority has too much, it only fills up members that have less than half of an even share. With the shares 9, 7
- * and 2, an even share is 6. The first member gives 3 to the third.
+ * As long as this member is in no minority that has more than half, it fills up only the members that have less than
+ * half of the average. That avoids a gift after every sale. For example, the average of the shares 9, 7 and 2 is 6. The
+ * first member gives the 3 that it has above the average to the third.
  */
 export function giftsToEvenOut(division: Division, spare: bigint): Amounts {
   const { own, connected } = division;
@@ -47,24 +54,30 @@ export function giftsToEvenOut(division: Division, spare: bigint): Amounts {
   const needy = isUrgent ? connected : new Map([...connected].filter(([, share]) => 2n * share < evenShare));
   const lacking = sum([...needy.values()].map((share) => (share < evenShare ? evenShare - share : 0n)));
   const surplus = own - evenShare;
-  // If the division has a remainder, this member keeps one item of it.
+  // If the total does not divide evenly, this member keeps one item of the remainder.
   const amount = surplus <= lacking ? surplus : isUrgent ? surplus - 1n : lacking;
   return spread(amount < spare ? amount : spare, needy);
 }
 
-/** Whether the deciding member and the richest others, as many as a majority can do without, have more than half. */
+/**
+ * Whether the deciding member belongs to a minority that has more than half of the stock. It is enough to test the
+ * richest of the largest minorities. Of five members, that is this member and the richest other one.
+ */
 function isInRichMinority({ own, connected, absent }: Division): boolean {
   const others = [...connected.values(), ...absent].sort((a, b) => Number(b - a));
   const minorityCount = Math.floor(others.length / 2);
   return minorityCount > 0 && 2n * (own + sum(others.slice(0, minorityCount - 1))) > own + sum(others);
 }
 
-/** Divides `amount` so that it raises the smallest shares to one level. Returns only the gifts above zero. */
+/**
+ * Divides `amount` so that the smallest shares rise to a common level, and returns the gifts that are above zero. For
+ * example, 6 items raise the shares 1, 3 and 9 to 5, 5 and 9.
+ */
 export function spread(amount: bigint, shares: Amounts): Amounts {
   if (amount <= 0n) return new Map();
   const poorest = [...shares].sort(([, a], [, b]) => Number(a - b));
   let total = amount + sum(shares.values());
-  // A member that is above the level already gets nothing.
+  // A member whose share is already above the common level gets nothing, so the level is computed again without it.
   for (let last = poorest.at(-1); last && last[1] * BigInt(poorest.length) > total; last = poorest.at(-1)) {
     total -= last[1];
     poorest.pop();

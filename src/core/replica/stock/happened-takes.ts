@@ -1,7 +1,11 @@
 /**
- * Writes a note for each take that had already happened (src/core/inspect/stock/take-notes.ts).
+ * Writes a note for each take that had already happened. Such a take records a sale after the fact. It needs no share,
+ * and so it can cause a shortfall. The ledger has only sums, so the notes tell an operator which sales were involved
+ * (src/core/inspect/stock/take-notes.ts reads them).
  *
- * Only the member that accepts a batch sees it whole. So that member writes the note, with the other keys of the batch.
+ * For example, a till takes 2 teapots and writes the key `order:18` in the same batch. The note has the stock, the
+ * time, the till's id, the amount 2 and the key `order:18`. Only the member that accepts a batch sees it whole, so that
+ * member writes the note.
  */
 import type { Dot } from '../../../../crdts/causality/dot.ts';
 import type { Edit, Engine } from '../../../../crdts/engine/engine.ts';
@@ -15,9 +19,11 @@ import { digits } from '../../cluster/notices.ts';
 import { nameOf, notesAt, prefixOf } from '../../inspect/stock/take-notes.ts';
 import type { Writing } from '../writing.ts';
 
-/** For one stock. */
+/** The most notes that are kept for one stock. A new note replaces the oldest. */
 const NOTES_MAX = 20;
+/** A note expires after 30 days. */
 const NOTE_MS = 30 * 86_400_000;
+/** The most keys of its batch that a note names. */
 const KEYS_MAX = 4;
 
 interface LineChange {
@@ -35,7 +41,7 @@ export class HappenedTakes {
   readonly #engine: Engine;
   readonly #writing: Writing;
   readonly #wallMs: () => number;
-  /** Those of the write that this member is making. */
+  /** The takes that had already happened in the write that this member is making. `written` turns them into notes. */
   readonly #own: LineChange[] = [];
 
   constructor(engine: Engine, writing: Writing, wallMs: () => number) {
@@ -44,13 +50,13 @@ export class HappenedTakes {
     this.#wallMs = wallMs;
   }
 
-  /** Call before a leaf's allowed batch is joined. */
+  /** Call when a leaf's batch has passed validation, before its records are merged into the store. */
   accepting(changes: readonly LineChange[]): void {
     const paths = (): Path[] => changes.map(({ path }) => path);
     for (const change of changes) if (isHappenedPath(change.path)) this.#note(change, paths());
   }
 
-  /** Call for every change to a record. */
+  /** Call for every change to a record. It collects this member's own takes for `written`. */
   changed(path: Path, before: readonly Entry[], after: readonly Entry[]): void {
     if (path[0] === SYSTEM || !path.endsWith('\0c')) return;
     const isNew = ({ actor, n }: Entry): boolean =>
@@ -58,7 +64,7 @@ export class HappenedTakes {
     if (isHappenedPath(path) && after.some(isNew)) this.#own.push({ path, before, after });
   }
 
-  /** Call after this member has written for its program or an HTTP client. */
+  /** Call with the dots of a batch that this member has written for its own program or for an HTTP client. */
   written(dots: readonly Dot[]): void {
     if (this.#own.length === 0) return;
     const paths = dots.flatMap(({ actor, n }) => this.#engine.pathOf(actor, n) ?? []);
@@ -76,7 +82,8 @@ export class HappenedTakes {
       .filter((key) => !ofStocks.has(key))
       .slice(0, KEYS_MAX);
     const [shareholder, atMs, nowMs] = [line!.writer, wallMsOf(latest.time), this.#wallMs()];
-    // A device whose clock is ahead must not push out the notes of the others for good.
+    // Notes are sorted by the time in their name, and only the latest are kept. That time is limited to the present, or
+    // a device whose wall clock is ahead would push out the notes of all others for good.
     const name = digits(Math.min(atMs, nowMs), 14) + shareholder + latest.n;
     const note = { stock: nameOf(map), atMs, holder: shareholder, amount, keys };
     this.#write(setRegister(prefixOf(map) + name, note, nowMs + NOTE_MS));

@@ -1,17 +1,25 @@
 /**
- * Lets one member take over the shares of a lost holder. Two members that did so at once would each get the whole share,
- * and a holder that is still connected may be spending it. So the member first makes a *claim*:
+ * Lets one member take over the shares of a replica that is lost. This is unsafe without coordination. Two members that
+ * reclaimed at once would each get the whole share, and a shareholder that is still connected somewhere may be spending
+ * it. So the member first makes a *claim* on the shareholder, which works like a lock that all other members must
+ * grant:
  *
- *     `reclaim` to every other member ─▶ `consent` from each ─▶ it has what they had ─▶ granted
+ * 1. It sends `reclaim` to every other member.
+ * 2. Each answers with `consent`. The answer is an objection if that member can reach the shareholder, or has a claim
+ *    on it too. Of two concurrent claims, at least one therefore fails.
+ * 3. It waits until it has all events that those members had when they answered. A later claim therefore sees what an
+ *    earlier one has reclaimed.
  *
- * A member objects if it is linked to the holder, or has a claim on it too. Of two concurrent claims, at least one
- * therefore fails. A later claim sees the lines of an earlier one.
+ * For example, a till with a share of 5 is stolen. A claims the till, B and C consent, and A reclaims 5. If an operator
+ * repeats that on B, then B first receives A's line, and finds nothing left to reclaim.
  *
- * A claim on `TURN`, which is no holder, lets the connected members take turns at writing an amount that they have computed
- * from the ledger. It asks only those, and at its deadline goes on without the ones that are silent.
+ * The same protocol serves as a mutex for imports and stocktakes, which write an amount that they have computed from
+ * the ledger. They claim `TURN`, which is not a real shareholder. Such a claim asks only the connected members, and at
+ * its deadline it goes on without those that have not answered.
  *
- * Only an operator starts a claim, even on a member that has left. That member may return behind a partition, and sell its share.
- * The members that a restore has replaced need no claim (succession.ts).
+ * Shares are never reclaimed automatically, even from a member that has left the cluster. That member may come back
+ * behind a partition and sell its share, so an operator must decide. The exception is the members that a restore has
+ * replaced, which need no claim (succession.ts).
  */
 import { Clock } from '../../../../crdts/causality/clock.ts';
 import type { Edit } from '../../../../crdts/engine/engine.ts';
@@ -22,16 +30,20 @@ import type { Now } from '../../protocol/terms.ts';
 import type { Link } from '../../sync/link.ts';
 import { nodeOf, type Shares } from './shares.ts';
 
+/** The interval at which `advance` is due while there are claims. */
 const POLL_MS = 100;
 
-/** Earlier releases answer a claim on it like any other. */
+/**
+ * The pseudo shareholder that members claim in order to take turns. Earlier releases answer that claim like any other.
+ */
 export const TURN = '0';
 
 interface Claim {
+  /** The number of the claim's `reclaim` messages, which each `consent` repeats. */
   readonly request: number;
-  /** The link on which each member was asked, or true once it has consented. */
+  /** For each member, the link on which it was asked, or true once it has answered. */
   readonly asked: Map<string, Link | true>;
-  /** What those members had. */
+  /** The events that those members had, and this one lacked, when they answered. The claim waits for them. */
   readonly awaited: Clock;
   readonly deadlineMs: number;
   state: 'pending' | 'granted' | HearsayError;
@@ -55,7 +67,10 @@ export class Reclaims {
     return this.isIdle ? Number.POSITIVE_INFINITY : this.#advancedMs + POLL_MS;
   }
 
-  /** Call `end` afterwards, unless this throws `MemberAlive`, `NotPermitted` or `QuorumNotReached`. */
+  /**
+   * Begins a claim. Poll `outcomeOf`, and call `end` afterwards. If this throws `MemberAlive`, `NotPermitted` or
+   * `QuorumNotReached`, no claim was begun.
+   */
   begin(shareholder: string, deadlineMs: number): void {
     this.check(shareholder);
     if (this.#claims.has(shareholder)) throw contested(shareholder);
@@ -63,7 +78,7 @@ export class Reclaims {
     this.#claims.set(shareholder, { request, asked: new Map(), awaited: new Clock(), deadlineMs, state: 'pending' });
   }
 
-  /** Throws if this member knows without asking that it must not reclaim. */
+  /** Throws if this member can tell, without asking the others, that it must not reclaim from the shareholder. */
   check(shareholder: string): void {
     if (!this.#shares.isResident) throw notResident();
     if (this.#isReachable(shareholder)) throw alive(shareholder);
@@ -80,7 +95,7 @@ export class Reclaims {
     return this.#claims.has(shareholder);
   }
 
-  /** Returns whether the claim is granted, or why it has failed. */
+  /** Returns true if the claim is granted, false while it is pending, and the error if it has failed. */
   outcomeOf(shareholder: string): boolean | HearsayError {
     const state = this.#claims.get(shareholder)?.state ?? 'pending';
     return typeof state === 'string' ? state === 'granted' : state;
@@ -90,7 +105,9 @@ export class Reclaims {
     this.#claims.delete(shareholder);
   }
 
-  /** Returns the edits that take over the holder's share, under a granted claim. Throws like `check`. */
+  /**
+   * Returns the edits that take over the shareholder's share. Call it only under a granted claim. Throws like `check`.
+   */
   editsFor(map: Path, shareholder: string): Edit[] {
     this.check(shareholder);
     return this.#shares.ledgerOf(map).reclaim(this.#shares.self, shareholder);
@@ -98,6 +115,10 @@ export class Reclaims {
 
   // ---------------------------------------------------------------- messages
 
+  /**
+   * Answers another member's `reclaim`. This member advertises its clock first, so that the other knows which events to
+   * wait for.
+   */
   asked(link: Link, { request, holder: shareholder }: Reclaim): void {
     const { core } = this.#shares;
     const { shard } = core.engine;
@@ -112,6 +133,7 @@ export class Reclaims {
     });
   }
 
+  /** Handles a member's `consent`. */
   answered(link: Link, { request, isReachable, isClaiming }: Consent): void {
     for (const [shareholder, claim] of this.#claims) {
       if (claim.request !== request || claim.state !== 'pending') continue;
@@ -131,7 +153,7 @@ export class Reclaims {
     const shares = this.#shares;
     const { engine, holders, memberLinks, space } = shares.core;
     const { asked, request } = claim;
-    // A member of an earlier release cannot reclaim, and cannot be asked.
+    // A member of a release without stocks does not understand the message. It cannot reclaim either, so it is skipped.
     const earlier = [...memberLinks].filter((link) => link.isReady && !link.info?.keepsStocks).map(nodeOf);
     const isAway = (node: string): boolean => !shares.isLinked(node) && space?.isTrusted(node) !== true;
     const missing = [...holders.listed()]

@@ -1,4 +1,11 @@
-/** Refills the standing reserves of a leaf. A refill is one ask (escrow-rpcs.ts). It has no want, because nobody waits for it. */
+/**
+ * Refills the standing reserves of a leaf. A *standing reserve* is a share that the leaf keeps at a fixed amount while
+ * it is connected, so that it can go on selling when it is offline. For example, a till with a standing reserve of 5
+ * sells 2. Its next review (reviews.ts) finds that 2 are lacking, and this class asks a member for them.
+ *
+ * A refill is a single RPC (escrow-rpcs.ts). It needs no request for escrow (escrow-requests.ts), because no caller
+ * waits for it.
+ */
 import { isCorruptionError } from '../../../../crdts/engine/engine.ts';
 import type { Path } from '../../../../crdts/encoding/path.ts';
 import type { Now } from '../../protocol/terms.ts';
@@ -10,7 +17,7 @@ export class Refills {
   isPaused = false;
   readonly #shares: Shares;
   readonly #rpcs: EscrowRpcs;
-  /** The latest ask for each standing reserve. */
+  /** The latest RPC for each stock with a standing reserve. */
   readonly #byStock = new Map<Path, EscrowRpc>();
 
   constructor(shares: Shares, rpcs: EscrowRpcs) {
@@ -29,8 +36,9 @@ export class Refills {
   }
 
   /**
-   * Asks the richest running member for what a standing reserve lacks. Nothing waits for the answer, so no take is held
-   * up. If a gift arrives, it schedules the next review, which asks for the rest.
+   * Asks the richest member that is not closing for the amount that a standing reserve lacks. Nothing waits for the
+   * answer, so no take is delayed. If a gift arrives, it schedules the next review, which asks for any amount that is
+   * still lacking.
    */
   refill(map: Path, lacking: number, { wallMs, monoMs }: Now): void {
     if (this.isPaused) return;
@@ -50,7 +58,7 @@ export class Refills {
     for (const [map, rpc] of this.#byStock) if (!this.#isOpen(map, rpc)) this.#forget(map);
   }
 
-  /** The refill of a corrupt ledger counts as finished. */
+  /** Whether the RPC may still bring a gift. If the ledger is corrupt, the refill counts as finished. */
   #isOpen(map: Path, rpc: EscrowRpc): boolean {
     try {
       return rpc.link.state !== 'closed' && !isComplete(rpc, this.#shares.ledgerOf(map));

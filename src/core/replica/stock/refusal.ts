@@ -1,4 +1,10 @@
-/** Tells the caller of a take that was refused which replicas have the rest, so that somebody can switch them on. */
+/**
+ * Builds the error for a take or a reservation whose share could not be fetched. The error names the replicas that have
+ * the rest of the stock, so that somebody can switch them on:
+ *
+ *     Cannot take 5 of "teapot": this replica has 1, and the other 17 are held by replicas that cannot be reached:
+ *     office has 15, cellar has 2.
+ */
 import type { Path } from '../../../../crdts/encoding/path.ts';
 import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { placeOfStock } from '../../../../crdts/stocks/stock-path.ts';
@@ -6,14 +12,14 @@ import { deviceNameIn } from '../../cluster/device-names.ts';
 import type { DeviceNamed } from '../../protocol/terms.ts';
 import { clamped, type Shares } from './shares.ts';
 
-/** The most holders that a message names. `facts.shares` has them all. */
+/** The most shareholders that an error message names. The error's `facts.shares` has them all. */
 const NAMED_MAX = 5;
 
-/** An item of `facts.shares`. */
+/** One item of the error's `facts.shares`. Apps read these fields, so their names must not change. */
 export interface HeldShare extends DeviceNamed {
-  /** The node id. */
+  /** The node id of the shareholder. */
   readonly holder: string;
-  /** Null if this replica does not know the node. A leaf knows no other leaves. */
+  /** The name of that node, or null if this replica does not know it. A leaf knows no other leaves. */
   readonly name: string | null;
   readonly share: number;
 }

@@ -1,6 +1,13 @@
 /**
- * Decides which peers are asked for the share that a want (escrow-requests.ts) lacks, and when to give up. A leaf asks its members. A
- * member asks the holders that it is linked to (shareholder-rpcs.ts), and then the other members.
+ * Decides which peers are asked for the amount that a request for escrow lacks (escrow-requests.ts), and when to give
+ * up. A leaf asks its members, one after another. A member first asks the shareholders that it is linked to
+ * (shareholder-rpcs.ts). If it cannot reach some shareholder, it then asks the other members to relay the request.
+ *
+ * The router works in *attempts*. An attempt ends when nobody is left to ask and no RPC is open. Another attempt
+ * follows only if it could end differently, so a hopeless take fails without waiting for its timeout.
+ *
+ * For example, a leaf lacks 2, and is linked to the members A and B, which have 9 and 4. It asks A, the richer one. If
+ * A is silent for 500 ms, the leaf also asks B. If both give 2 in the end, the leaf's next review returns the surplus.
  */
 import type { Ledger } from '../../../../crdts/stocks/stock-ledger.ts';
 import { type EscrowRpcs, HOPS_MAX, isComplete, richestFirst } from './escrow-rpcs.ts';
@@ -8,14 +15,14 @@ import type { ShareholderRpcs } from './shareholder-rpcs.ts';
 import { nodeOf, type Shares } from './shares.ts';
 import { hasComeFrom, type EscrowRequest, wasAsked } from './request-state.ts';
 
-/** A peer that takes longer to answer may be cut off, so the next peer is asked too. */
+/** If a peer takes longer than this to answer, it may be cut off, so the next peer is asked too. */
 const PATIENCE_MS = 500;
-/** The pause before holders are asked again. While there are wants, `Wants.advance` is due this often too. */
+/** The pause between two attempts. While there are requests, `EscrowRequests.advance` is also due this often. */
 export const RETRY_MS = 50;
-/** How long a replica expects a connection, after it has started or a link to a member has closed. */
+/** How long a replica without a link to a member waits for one, after it has started or such a link has closed. */
 const CONNECT_MS = 2_000;
 
-/** Whether a lacking want goes on waiting for its share. */
+/** Whether a request that lacks its share goes on waiting. */
 type NextStep = 'wait' | 'giveUp';
 
 export class RequestRouter {
@@ -38,22 +45,25 @@ export class RequestRouter {
     this.#unlinkedMs = nowMs;
   }
 
-  /** Forgets the asks of the want's current attempt, so that their answers are ignored. */
+  /** Forgets the RPCs of the request's current attempt, so that their answers are ignored. */
   forgetRpcs(request: EscrowRequest): void {
     for (const rpc of request.rpcs) this.#rpcs.forget(rpc);
     request.rpcs = [];
   }
 
   /**
-   * Takes the next step for a lacking want, which may be to ask peers. `needed` is what the want itself needs. `lacking`
-   * is what this replica must receive to cover the want and all older ones.
+   * Takes the next step for a request that lacks its share, which may be to send RPCs. `needed` is the amount that the
+   * request itself needs. `lacking` is the amount that this replica must receive to cover both this request and all
+   * older ones.
    */
   route(request: EscrowRequest, needed: number, lacking: number, nowMs: number): NextStep {
     const shares = this.#shares;
     const ledger = shares.ledgerOf(request.map);
-    // The stock seems too small. But a replica that has just started or is catching up may lack the latest additions.
+    // The whole stock seems too small. But a replica that has just started or is catching up may lack the latest
+    // additions.
     if (ledger.amount < needed) return this.#waitForCatchUp(ledger, nowMs);
-    // A fenced replica could not spend a gift. The fence ends when the replica has caught up with a member.
+    // A fenced replica (keeper.ts) could not spend a gift, so it asks nobody. It waits, because the fence ends when it
+    // has caught up with a member.
     if (shares.isFenced(request.map)) return shares.memberLinks.length > 0 ? 'wait' : this.#waitForLink(nowMs);
     if (nowMs < request.retryMs) return 'wait';
 
@@ -65,9 +75,10 @@ export class RequestRouter {
     return this.#endAttempt(request, ledger, nowMs);
   }
 
-  /** Call when nobody is left to ask and no ask is open. Schedules another attempt if that could end differently. */
+  /** Call when nobody is left to ask and no RPC is open. Schedules another attempt if that could end differently. */
   #endAttempt(request: EscrowRequest, ledger: Ledger, nowMs: number): NextStep {
-    // A peer that was asked and has kept its share needs it for an older want, or does not know of the share yet.
+    // If a peer was asked and still has a share, then it needs that share for an older request, or does not know of the
+    // share yet. Both can change soon.
     const isShareKept = request.rpcs.some(({ link }) => link.state !== 'closed' && ledger.shareOf(nodeOf(link)) > 0n);
     const hasLedgerChanged = ledger.volume !== request.volumeBefore;
     const step = isShareKept || hasLedgerChanged ? 'wait' : this.#waitForLink(nowMs);
@@ -77,10 +88,10 @@ export class RequestRouter {
     return 'wait';
   }
 
-  /** Sends the next asks of the current attempt. Returns false if nobody is left to ask. */
+  /** Sends the next RPCs of the current attempt. Returns false if nobody is left to ask. */
   #askNext(request: EscrowRequest, ledger: Ledger, lacking: number, nowMs: number): boolean {
     const shareholderRpcs = this.#shareholderRpcs();
-    // A leaf asks its members one after another, and leaves it to them to find the holders.
+    // A leaf asks its members one after another, and leaves it to them to find the shareholders.
     if (shareholderRpcs === undefined) return this.#askMember(request, ledger, HOPS_MAX, lacking, nowMs);
     const hasAsked = shareholderRpcs.askLinked(request, ledger, lacking, nowMs);
     if (hasAsked) return true;
@@ -99,7 +110,10 @@ export class RequestRouter {
     return true;
   }
 
-  /** Waits if this replica is behind, and a member may still deliver events. May demand links, like `#waitForLink`. */
+  /**
+   * Decides for a stock that seems too small. The request waits if this replica may lack writes and a member may still
+   * deliver them. Like `#waitForLink`, this may open the links of an idle space.
+   */
   #waitForCatchUp(ledger: Ledger, nowMs: number): NextStep {
     const { holders, memberLinks, role, space } = this.#shares.core;
     if (!holders.isBehind()) return 'giveUp';
@@ -112,8 +126,8 @@ export class RequestRouter {
   }
 
   /**
-   * Waits if a further link to a member is likely to come. A member's copy of a space closes its links while it is idle,
-   * so this demands them, unless a link is being opened already.
+   * Lets the request wait if another link to a member is likely to come. A member's copy of a named space closes its
+   * links while it is idle. So this asks the space to open them, unless a link is being opened already.
    */
   #waitForLink(nowMs: number): NextStep {
     const shares = this.#shares;

@@ -1,7 +1,8 @@
 /**
- * The state of one want (escrow-requests.ts).
+ * The state of one request for escrow (escrow-requests.ts).
  *
- * An own want goes through these states (see `WantState`). A peer's want is `lacking` until it is answered and removed.
+ * A local request goes through these states, which `RequestState` describes. A peer's request is `lacking` until it is
+ * answered and removed.
  *
  *     begin ─▶ lacking ◀──▶ ready ──holdIfReady──▶ held ─▶ end
  *                 └─▶ failed
@@ -11,37 +12,43 @@ import type { Link } from '../../sync/link.ts';
 import type { EscrowRpc, Purpose } from './escrow-rpcs.ts';
 
 /**
- * - `lacking`: this replica's share does not cover the want.
- * - `ready`: the share covers the want, but the caller does not know that yet. If the share shrinks, the want is
+ * - `lacking`: this replica's share does not cover the request.
+ * - `ready`: the share covers the request, but the caller does not know that yet. If the share shrinks, the request is
  *   `lacking` again.
- * - `held`: the caller has been told that the share is here. The want is not pursued again, even if the share shrinks.
- * - An error: the want has failed, and the error waits for the caller. The want no longer keeps a share from peers.
- *   A corrupt ledger fails a want in any state.
+ * - `held`: the caller has been told that the share is here. No peer is asked again, even if the share shrinks.
+ * - An error: the request has failed, and keeps the error until the caller reads it. It no longer keeps a share from
+ *   peers. A corrupt ledger fails a request in any state.
  */
 type RequestState = 'lacking' | 'ready' | 'held' | HearsayError;
 
-/** Where the answer to a peer's want goes. */
+/** The peer that has sent a request, and that gets the answer. */
 export interface Requester {
   readonly link: Link;
-  /** The number that the peer has given to its message. */
+  /** The number that the peer has given to its `want`. The answer repeats it. */
   readonly rpcNumber: number;
 }
 
 interface NewRequest extends Purpose {
-  /** The peer that asks. Null for an own want. */
+  /** Null for a local request. */
   readonly requester: Requester | null;
-  /** For an own want, the share that the caller needs. For a peer's want, the total that all gifts to it should reach. */
+  /**
+   * For a local request, the share that the caller needs. For a peer's request, the total that all gifts from this
+   * replica to that peer should reach, including the earlier ones.
+   */
   readonly amount: number;
-  /** How many more times the want may be passed on. */
+  /** How many more times the request may be passed on to another replica. */
   readonly hops: number;
 }
 
-/** A want is pursued in *attempts*. In one attempt, no link is asked twice with the same number of hops. */
+/**
+ * A need for an amount of one stock. The router (request-router.ts) works on it in *attempts*. In one attempt, it asks
+ * the suitable peers in turn, and asks no link twice with the same number of hops.
+ */
 export interface EscrowRequest extends NewRequest {
   state: RequestState;
-  /** The monotonic time at which a `lacking` want fails, or a `held` want is dropped. */
+  /** The monotonic time at which a `lacking` request fails, or a `held` request is dropped. */
   deadlineMs: number;
-  /** The asks of the current attempt. */
+  /** The RPCs that the current attempt has sent. */
   rpcs: EscrowRpc[];
   /** The monotonic time before which the next attempt does not begin. */
   retryMs: number;
@@ -53,7 +60,7 @@ export function newRequest(fields: NewRequest, deadlineMs: number): EscrowReques
   return { ...fields, state: 'lacking', deadlineMs, rpcs: [], retryMs: 0, volumeBefore: 0n };
 }
 
-/** Whether the node has started the want, or has passed it to this replica. */
+/** Whether the node has begun the request, or has passed it to this replica. Asking that node would form a cycle. */
 export const hasComeFrom = ({ origin, requester }: EscrowRequest, node: string): boolean =>
   node === origin || node === requester?.link.info?.node;
 

@@ -1,16 +1,18 @@
 /**
- * Moves shares in the background. A *review* looks at one stock, and gives away what this replica should not hold. A
- * stock is reviewed shortly after it has changed. A *pass* reviews all listed stocks, for example after the members have
- * changed. So idle stocks cause no work.
+ * Moves shares in the background, so that they are in the right place before a take needs them. A *review* looks at one
+ * stock, and gives away what this replica should not keep. A stock is reviewed shortly after it has changed. A *pass*
+ * reviews all stocks in the index (stock-index.ts), for example after the membership has changed. Nothing is reviewed
+ * periodically, so idle stocks cause no work.
  *
  * What a review does with the share depends on the replica:
  *
- * - A resident member evens out the shares (balancer.ts). If it is the first to close, it gives away what it has not
- *   reserved (stopping.ts).
- * - A leaf returns what it has not reserved, and asks for what its standing reserve lacks.
- * - A *guest*, which is a member that leaves or does not hold the space, returns everything (balancer.ts).
+ * - A *resident* member, which holds the space and is not leaving, evens out the members' shares (balancer.ts). If it
+ *   is closing while all other members stay, it gives away all that it has not reserved (stopping.ts).
+ * - A *guest*, which is any other member, gives its whole share to a resident member (balancer.ts).
+ * - A leaf gives back what it has not reserved, and asks for what its standing reserve lacks (refills.ts). For example,
+ *   a leaf that has reserved 5 and has a share of 8 gives 3 to the poorest connected member.
  *
- * Before that, every member audits the stock (audits.ts).
+ * Before it moves a share, every member audits the stock (audits.ts).
  */
 import { isCorruptionError } from '../../../../crdts/engine/engine.ts';
 import type { Path } from '../../../../crdts/encoding/path.ts';
@@ -21,13 +23,19 @@ import type { Refills } from './refills.ts';
 import { poorestOf, type Shares } from './shares.ts';
 import type { EscrowRequests } from './escrow-requests.ts';
 
-/** Changes within this time share one review. Longer: an empty share stays empty longer. Shorter: more gifts. */
+/**
+ * All changes within this time are handled by one review. With a longer delay, an empty share stays empty for longer.
+ * With a shorter one, replicas write more gifts.
+ */
 const DELAY_MS = 200;
 /** The pause before a stock whose audit was postponed is scheduled again. */
 const RETRY_MS = 1_000;
 /** The most stocks that one tick reviews. That takes about 10 ms. */
 const SLICE_STOCKS = 100;
-/** With more changed stocks than this, a pass begins. Postponed audits stop here too. */
+/**
+ * The most stocks that are remembered for a review of their own. If more have changed, a pass over all stocks begins
+ * instead. The same limit applies to postponed audits, and further ones are not retried.
+ */
 const REMEMBERED_MAX = 50_000;
 
 /** What the reviews of one tick have in common. */
@@ -35,7 +43,7 @@ interface Slice {
   /** The members that may be given a share. See `Shares.receivers`. */
   readonly receivers: readonly string[];
   readonly now: Now;
-  /** Whether the stocks come from a pass. Otherwise they have changed. */
+  /** Whether the stocks are reviewed as part of a pass. Otherwise each was scheduled on its own. */
   readonly isOfPass: boolean;
   /** See `Stopping.isGivingAll`. */
   readonly isGivingAll: boolean;
@@ -45,7 +53,7 @@ interface Slice {
 export interface MemberReviews {
   /** Finds overdrafts and stranded shares, and pays debts. */
   readonly audits: StockAudits;
-  /** Evens out the shares, and returns those of a guest. */
+  /** Evens out the shares of resident members, and gives away those of a guest. */
   readonly balancer: Balancer;
   /** Decides whether this member gives its shares away when it closes (stopping.ts). */
   readonly stopping: { readonly isGivingAll: boolean };
@@ -57,13 +65,18 @@ export class Reviews {
   readonly #refills: Refills;
   /** Returns undefined on a leaf. */
   readonly #ofMember: () => MemberReviews | undefined;
-  /** The stocks that wait for a review of their own, in the order of scheduling. They wait while a pass is under way. */
+  /**
+   * The stocks that wait for a review of their own, in the order in which they were scheduled. A pass that is under way
+   * is finished first.
+   */
   readonly #changed = new Set<Path>();
-  /** The monotonic time at which all of `#changed` is due. The first stock that enters the empty set decides it. */
+  /**
+   * The monotonic time at which all stocks in `#changed` are due. It is set when the first stock enters the empty set.
+   */
   #changedDueMs = Number.POSITIVE_INFINITY;
   /** The stocks whose audit waits for events that this member lacks. */
   readonly #postponed = new Set<Path>();
-  /** The monotonic time at which all of `#postponed` is scheduled again. */
+  /** The monotonic time at which all stocks in `#postponed` are scheduled again. */
   #postponedDueMs = Number.POSITIVE_INFINITY;
   /** The last stock that the current pass has taken. Empty at the start of a pass, and null if there is no pass. */
   #passPosition: Path | null = null;
@@ -87,7 +100,7 @@ export class Reviews {
 
   // ---------------------------------------------------------------- scheduling
 
-  /** Schedules the review of one stock. A member that closes has no time for the usual delay. */
+  /** Schedules the review of one stock. A member that is closing skips the usual delay, because it has little time. */
   schedule(map: Path, nowMs: number): void {
     if (this.#changed.size === 0) this.#changedDueMs = nowMs + (this.#shares.isStopping ? 0 : DELAY_MS);
     if (this.#changed.size < REMEMBERED_MAX) this.#changed.add(map);
@@ -124,13 +137,13 @@ export class Reviews {
       try {
         this.#review(map, slice);
       } catch (error) {
-        // The repair of the corrupt record is a change, which schedules the next review.
+        // A corrupt stock is skipped. The repair of its record counts as a change, and so schedules another review.
         if (!isCorruptionError(error)) throw error;
       }
     }
   }
 
-  /** Moves the pass on by one slice, and returns the stocks of that slice. A short page ends the pass. */
+  /** Advances the pass by one slice, and returns the stocks of that slice. A slice that is not full ends the pass. */
   #takePage(after: Path): Path[] {
     const page = this.#shares.index.page(after, SLICE_STOCKS);
     this.#passPosition = page.length < SLICE_STOCKS ? null : (page.at(-1) as Path);
@@ -171,21 +184,22 @@ export class Reviews {
     if (member?.audits.audit(map) === 'postponed') this.#postpone(map, now.monoMs);
 
     if (!shares.mayWrite(map)) return;
-    // The wants need the share. When the last want ends, the stock is scheduled again.
+    // Requests for escrow need the share, so it stays here. The stock is scheduled again when the last request ends.
     if (this.#requests.has(map)) return;
     if (shares.isResident && !isGivingAll) return member?.balancer.evenOut(map, receivers);
 
     const ledger = shares.ledgerOf(map);
     if (member === undefined) return this.#keepOnlyReserved(map, poorestOf(receivers, ledger), now);
     if (!shares.isResident) return member.balancer.returnEverything(map, ledger, poorestOf(receivers, ledger));
-    // A member that closes has little time. In a stock that allows a shortfall, the other members can record sales
-    // without this member's share. So such a stock is scheduled on its own, which puts it after the pass.
+    // This member is closing, and may run out of time before it has handed over all stocks. A stock that allows a
+    // shortfall is the least urgent, because the other members can record its sales without this member's share. So
+    // such a stock is scheduled on its own, which puts it after the pass.
     const goesLast = isOfPass && ledger.allowsShortfall;
     if (goesLast && this.#changed.size < REMEMBERED_MAX) return this.schedule(map, now.monoMs);
     member.balancer.giveAll(map, receivers);
   }
 
-  /** On a leaf: returns what exceeds the reservation, or asks for what a standing reserve lacks. */
+  /** On a leaf, gives back the share that exceeds the reservation, or asks for what a standing reserve lacks. */
   #keepOnlyReserved(map: Path, receiver: string | undefined, now: Now): void {
     const shares = this.#shares;
     const reservation = shares.index.reservationOf(map);

@@ -1,6 +1,10 @@
 /**
- * Asks the holders of a stock directly for the share that a want lacks, for request-router.ts. Only a member does that. A leaf asks
- * its members, and leaves it to them to find the holders.
+ * Asks the shareholders of a stock directly for the amount that a request for escrow lacks. It is the part of the
+ * router (request-router.ts) that only a member has. A leaf asks its members, and leaves it to them to find the
+ * shareholders.
+ *
+ * For example, a request lacks 8. The members B and C have 5 and 4, and a linked leaf has 6. This member asks B for 8
+ * and, at the same time, C for the 3 that B cannot cover. It does not ask the leaf, because the members have enough.
  */
 import type { Ledger } from '../../../../crdts/stocks/stock-ledger.ts';
 import type { Link } from '../../sync/link.ts';
@@ -18,8 +22,8 @@ export class ShareholderRpcs {
   }
 
   /**
-   * Asks linked holders until their shares add up to `lacking`. These asks have no hops, so a holder gives only what it has.
-   * Returns false if it asks nobody.
+   * Asks linked shareholders until their shares add up to `lacking`. These RPCs have no hops, so each shareholder gives
+   * only from its own share. Returns false if nobody was asked.
    */
   askLinked(request: EscrowRequest, ledger: Ledger, lacking: number, nowMs: number): boolean {
     const links = this.#shareholdersFor(request, ledger).flatMap(
@@ -37,8 +41,8 @@ export class ShareholderRpcs {
   }
 
   /**
-   * Whether to pass the want on to another member, which may be linked to a holder that this member cannot reach. Only the
-   * first member of a want tries that.
+   * Whether to pass the request on to another member, which may be linked to a shareholder that this member cannot
+   * reach. Only the first member that handles a request does so, which limits the number of hops.
    */
   needsRelay(request: EscrowRequest, ledger: Ledger): boolean {
     const isFirstMember = request.hops >= HOPS_MAX;
@@ -47,7 +51,7 @@ export class ShareholderRpcs {
     );
   }
 
-  /** Returns the other holders that have a share, without those from which the want has come. */
+  /** Returns the other replicas that have a share, except those from which the request has come. */
   #shareholdersFor(request: EscrowRequest, ledger: Ledger): string[] {
     return ledger.holders.filter(
       (shareholder) =>

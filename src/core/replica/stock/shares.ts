@@ -1,4 +1,7 @@
-/** What the parts of the keeper (keeper.ts) have in common: the ledgers, this replica's shares, and its peers. */
+/**
+ * The state and the queries that all parts of the share manager (keeper.ts) use: a cache of ledgers, what this replica
+ * may do with its own shares, and which peers it can exchange shares with.
+ */
 import type { Edit } from '../../../../crdts/engine/engine.ts';
 import type { Path } from '../../../../crdts/encoding/path.ts';
 import { Ledger, type LedgerSource } from '../../../../crdts/stocks/stock-ledger.ts';
@@ -8,14 +11,17 @@ import type { Core } from '../../sync/core.ts';
 import type { Link } from '../../sync/link.ts';
 import { StockIndex } from './stock-index.ts';
 
-/** Parsed ledgers, of about 2 kB each. A take from any other stock reads its ledger first. */
+/**
+ * The most parsed ledgers in the cache. Each takes about 2 kB. A take from any other stock must first read its ledger
+ * from the store.
+ */
 const CACHED_MAX = 4_096;
 
 export interface SharesParts {
   readonly core: Core;
   readonly links: () => Iterable<Link>;
   readonly linksTo: (node: string) => readonly Link[];
-  /** Applies the edits as one batch that is not the user's work. */
+  /** Applies the edits as one batch. The batch does not count as the user's work, because it only moves shares. */
   readonly write: (edits: readonly Edit[]) => void;
   /** Whether members would accept a write at this path. */
   readonly maySend: (path: Path) => boolean;
@@ -30,6 +36,7 @@ export class Shares {
   readonly stoppingLinks = new WeakSet<Link>();
   readonly #parts: SharesParts;
   readonly #source: LedgerSource;
+  /** The cached ledgers. `stale` has the paths of the records that have changed since the ledger was last used. */
   readonly #cached = new Map<Path, { readonly ledger: Ledger; readonly stale: Path[] }>();
 
   constructor(parts: SharesParts) {
@@ -46,7 +53,7 @@ export class Shares {
 
   // ---------------------------------------------------------------- ledgers
 
-  /** The result is valid until the next write. Throws `RecordDamaged`. */
+  /** Returns the stock's ledger from the cache. It is valid until the next write. Throws `RecordDamaged`. */
   ledgerOf(map: Path): Ledger {
     const cached = this.#cached.get(map);
     if (cached === undefined) return this.#load(map);
@@ -63,33 +70,43 @@ export class Shares {
     return ledger;
   }
 
+  /**
+   * Call when the record at `path` of a stock has changed. A cached ledger with more than 16 changed records is
+   * dropped, and read afresh at its next use.
+   */
   changed(map: Path, path: Path): void {
     const stale = this.#cached.get(map)?.stale;
     if (stale?.includes(path) === false && stale.push(path) > 16) this.#cached.delete(map);
   }
 
-  /** Call when records have changed without `changed`. */
+  /** Empties the cache. Call it when records may have changed without a call of `changed`. */
   forget(): void {
     this.#cached.clear();
   }
 
   // ---------------------------------------------------------------- this replica
 
+  /** This replica's node id, which names it as a shareholder in the ledgers. */
   get self(): string {
     return this.core.identity.node;
   }
 
-  /** Whether the ledger may overstate this replica's share. That of a member that had left may have been reclaimed. */
+  /**
+   * Whether the ledger may overstate this replica's share, so that the replica must not use it. That is so while the
+   * stock has a fence (keeper.ts). It is also so for a member that returns after it had left, and for a removed node,
+   * because their shares may have been reclaimed meanwhile.
+   */
   isFenced(map: Path): boolean {
     const { identity } = this.core;
     return this.index.isFenced(map) || (this.core.role === 'member' && identity.isReturning) || identity.isRemoved;
   }
 
+  /** Whether this replica may write to the stock: it is not fenced, and members would accept the write. */
   mayWrite(map: Path): boolean {
     return !this.isFenced(map) && this.#parts.maySend(map);
   }
 
-  /** What this replica may give away now. */
+  /** Returns the share that this replica may take or give away now, including the part that it has reserved. */
   spendableOf(map: Path): number {
     return this.mayWrite(map) ? clamped(this.ledgerOf(map).shareOf(this.self)) : 0;
   }
@@ -98,13 +115,17 @@ export class Shares {
     this.write(this.ledgerOf(map).give(this.self, amount, receiver), 'given');
   }
 
+  /** Applies the edits, if there are any. `what` selects the counter that records the write. */
   write(edits: readonly Edit[], what: 'given' | 'paid' | 'inherited'): void {
     if (edits.length === 0) return;
     this.#parts.write(edits);
     this.core.count(`stock: share ${what}`);
   }
 
-  /** False for a leaf, a member that is leaving, and a member that does not hold the space. */
+  /**
+   * Whether this replica is *resident*: a member that holds the space and is not leaving. Resident members divide a
+   * stock among themselves. A leaf keeps only what it has reserved, and any other member keeps nothing.
+   */
   get isResident(): boolean {
     const { identity, role, space } = this.core;
     if (space !== undefined) return role === 'member' && !space.isGuest();
@@ -113,17 +134,17 @@ export class Shares {
 
   // ---------------------------------------------------------------- peers
 
-  /** In a space, the entry of a member comes from the default space. */
+  /** Returns the node's entry in the membership table. A named space gets a member's entry from the default space. */
   entryOf(node: string): MemberEntry | undefined {
     return this.core.space?.memberOf(node) ?? this.core.identity.nodes().get(node)?.entry;
   }
 
-  /** Returns the member that a restore has put in this holder's place, if any. */
+  /** Returns the member that a restore from a backup has put in this shareholder's place, if any. */
   successorOf(shareholder: string): string | undefined {
     return this.entryOf(shareholder)?.replacedBy;
   }
 
-  /** Returns a working link on which the messages of stocks may be sent. */
+  /** Returns a link to the node that is ready, if the node understands the messages about stocks. */
   linkTo(node: string): Link | undefined {
     return this.#parts.linksTo(node).findLast(isUsable);
   }
@@ -132,7 +153,7 @@ export class Shares {
     return this.#parts.linksTo(node).length > 0;
   }
 
-  /** The links to all peers that understand the messages of stocks. */
+  /** The ready links to all peers that understand the messages about stocks. */
   get links(): Link[] {
     return [...this.#parts.links()].filter(isUsable);
   }
@@ -163,11 +184,14 @@ const isUsable = (link: Link): boolean => link.isReady && link.info?.keepsStocks
 
 export const nodeOf = (link: Link): string => link.info?.node ?? '';
 
-/** Returns the part of the stock that is not in this holder's share. */
+/** Returns the part of the stock that is not in this shareholder's share. */
 export const amountOutside = (shareholder: string, ledger: Ledger): number =>
   clamped(ledger.amount - ledger.shareOf(shareholder));
 
-/** One write or message holds at most a safe integer. */
+/**
+ * Converts an amount of the ledger to a number. It is capped, because one write or message holds at most a safe
+ * integer.
+ */
 export const clamped = (amount: bigint): number => Math.min(Number(amount), Number.MAX_SAFE_INTEGER);
 
 /** Sorts the richest member first. Among equal shares, the lowest id counts as the richest. */

@@ -1,22 +1,28 @@
 /**
- * Remembers the amounts of a leaf's latest additions to the stocks of rows, for lost-edits.ts.
+ * Remembers the amounts of a leaf's latest additions to the stocks in rows. If such a row is deleted concurrently,
+ * ../outcomes/lost-edits.ts lists those amounts as unsaved, so that the user can enter them again.
  *
- * A delete leaves a stock's ledger as it is, so the ledger does not tell which additions the delete had seen. But every
- * addition also writes the flag of its generation. If this leaf's dot is still on that flag after the delete, then the
- * delete has missed the last addition. Those that were unsaved when the last was written count as missed too:
+ * A delete leaves a stock's ledger as it is, and only removes the flag that says that the stock exists. So the ledger
+ * does not tell which additions the delete had seen. But every addition also writes that flag. If this leaf's dot is
+ * still on the flag after the delete, then the delete has missed the leaf's last addition. The additions that were not
+ * yet saved when the last one was written count as missed too. For example:
  *
- *     add 10, saved │ add 3 and 2, offline │ the delete arrives, and the flag is still on     handed back: 3 + 2
+ * 1. The leaf adds 10, and a member saves that.
+ * 2. The leaf goes offline, and adds 3 and then 2. Meanwhile, somebody deletes the row.
+ * 3. The delete arrives, and the leaf's dot is still on the flag. So 3 + 2 are listed as unsaved, but not the 10.
  *
- * So each addition is stored until the leaf's dot leaves the flag, or until a later addition finds it saved.
+ * Each addition is therefore stored until the leaf's dot leaves the flag, or until a later addition finds that it is
+ * saved. These are the keys:
  *
  *     h s a                                     the time up to which additions are saved, and the id of the latest one
  *     h s a <path of the flag> <id of the dot>  a `StockAddition`
  *
- * Both begin with a checksum. A corrupt addition is left out.
+ * Both values begin with a checksum. A corrupt addition is left out.
  *
- * Known limits: a delete that was made offline may also have missed saved additions, and any delete may have seen one whose
- * confirmation was on its way. Nothing is handed back once another write has replaced the leaf's dot, such as another
- * replica's addition, or an insert of the row that has seen it.
+ * Known limits: a delete that was made offline may also have missed saved additions, and those are not listed. Any
+ * delete may have seen an addition whose confirmation was still on its way, which may be listed all the same. Nothing
+ * is listed once another write has replaced the leaf's dot on the flag, such as another replica's addition, or an
+ * insert of the row that has seen the dot.
  */
 import { type Reader, Writer } from '../../../../crdts/encoding/bytes.ts';
 import { Clock } from '../../../../crdts/causality/clock.ts';
@@ -37,19 +43,23 @@ import { lostEditsAt } from '../outcomes/lost-rows.ts';
 const ADDITIONS: Key = 'h\0\0sa';
 
 export interface StockAddition {
-  /** Names the event that has raised the line. */
+  /** The id of the event that has raised the line. It begins with the event's timestamp, so ids sort by time. */
   readonly id: string;
   /** The path of the ledger's line. */
   readonly line: Path;
   readonly amount: number;
   /**
-   * The map had an `id` that equals the end of its key. An addition by a stock's handle writes no `~edited`, so only this
-   * tells that the map was a row.
+   * Whether the stock's map was a row, which is assumed if it had a field `id` that equals the end of its key. Other
+   * edits mark a row with the field `~edited`. An addition through a stock's handle does not, so this is the only
+   * evidence.
    */
   readonly wasInRow: boolean;
 }
 
-/** Returns a test of whether these events are *saved*: they have a verdict, and what that member had is here. */
+/**
+ * Returns a function that tells whether these events are *saved*: a member has validated them, and this leaf has
+ * received the data that the member had.
+ */
 type WatchSaved = (dots: Clock) => () => boolean;
 
 export class StockAdditions {
@@ -59,7 +69,10 @@ export class StockAdditions {
   #savedTime = 0;
   /** The id of the latest addition while that is unsaved, and otherwise ''. */
   #unsavedId = '';
-  /** An unsaved addition. A later one does not replace it, because the latest is never saved while they keep coming. */
+  /**
+   * The unsaved addition that `advance` is waiting for. A later addition does not replace it. Otherwise `#savedTime`
+   * would never advance while additions keep coming, because the latest one would always be unsaved.
+   */
   #watched: { readonly id: string; readonly isSaved: () => boolean } | undefined;
 
   constructor(parts: RoleParts, watchSaved: WatchSaved) {
@@ -72,7 +85,7 @@ export class StockAdditions {
   /** Call for every change to a record. Throws `RecordDamaged`, and then stores nothing. */
   changed(path: Path, before: StoredRecord, after: StoredRecord): void {
     const record = stockRecordAt(path);
-    // A stock that is a whole key is in no row.
+    // A stock that is a whole key is not in a row, so the delete of a row cannot affect it.
     if (record === null || record.map === rowMapOf(path)) return;
     const flag = openPath(record.map, record.generation);
     if (record.line === null) {
@@ -82,7 +95,9 @@ export class StockAdditions {
     }
   }
 
-  /** Call after each event, and before each commit. */
+  /**
+   * Advances `#savedTime` over the additions that are saved by now. Call it after each event, and before each commit.
+   */
   advance(): void {
     while (this.#unsavedId !== '') {
       this.#watched ??= this.#watch(this.#unsavedId);
@@ -100,7 +115,10 @@ export class StockAdditions {
     return { id, isSaved: this.#watchSaved(dots) };
   }
 
-  /** Returns the additions under the path of a row's map or of a flag. Those of one flag are in the order of writing. */
+  /**
+   * Returns the stored additions under `prefix`, which is the path of a row's map or of a flag. The additions of one
+   * flag are in the order in which they were written.
+   */
   under(prefix: Path): StockAddition[] {
     const stored = this.#parts.core.engine.store.range(ADDITIONS + prefix, endOfKeys(ADDITIONS + prefix));
     return [...stored].flatMap(([, value]) => readChecksummed(value, readAddition) ?? []);
@@ -108,7 +126,8 @@ export class StockAdditions {
 
   /** Returns the paths of the flags that have additions in this row. */
   flagsUnder(map: Path): Path[] {
-    // A first sync asks for every row.
+    // This leaf has never stored an addition. Skipping the lookup matters, because a first sync calls this for every
+    // row.
     if (this.#savedTime === 0 && this.#unsavedId === '') return [];
     const records = this.under(map).flatMap(({ line }) => stockRecordAt(line) ?? []);
     return [...new Set(records.map((record) => openPath(record.map, record.generation)))];
@@ -124,12 +143,13 @@ export class StockAdditions {
     const [earlier, later] = [liveOf(before, engine.actor), liveOf(after, engine.actor)];
     const entry = later.find(({ n }) => earlier.every((each) => each.n !== n));
     if (entry === undefined) return;
-    // The events of a batch have one timestamp.
+    // On a leaf, all events of a batch have the same timestamp.
     const isInBatch = ({ actor, time }: Entry): boolean => actor === entry.actor && time === entry.time;
     const ids = ofKind(engine.read(rowMapOf(line) + ID_SUFFIX).entries, 'live');
-    // The undo of a take raises a line without writing the flag, and is no addition.
+    // The undo of a take raises the same line, but does not write the flag. It does not count as an addition.
     if (!ofKind(engine.read(flag).entries, 'live').some(isInBatch)) return;
-    // An insert outlives a delete that has missed it, so it is never handed back.
+    // The addition is part of the row's insert. An insert survives a delete that has not seen it, so nothing can be
+    // lost.
     if (ids.some(isInBatch)) return;
 
     const rowId = nameAt(line, 0).split('/').at(-1);
@@ -139,7 +159,8 @@ export class StockAdditions {
       amount: totalOf(later) - totalOf(earlier),
       wasInRow: ids.some(({ body }) => decodeValue(body) === rowId),
     };
-    // A follower tab may add after the delete has arrived. The saved additions are then about to be handed back.
+    // Normally, a new addition drops the earlier ones that are saved. But a follower tab may add after the row's delete
+    // has arrived. The earlier additions are then about to be listed as unsaved, so they must stay.
     const isInDeletedRow = ids.length === 0 && lostEditsAt(engine.store, rowMapOf(line)) !== null;
     if (!isInDeletedRow) this.#forget(flag, (id) => timeOf(id) <= this.#savedTime);
     engine.store.put(ADDITIONS + flag + addition.id, encodeAddition(addition));
@@ -171,7 +192,7 @@ export class StockAdditions {
 
 const rowMapOf = (path: Path): Path => path.slice(0, endOfName(path, 0) + 1);
 
-/** Reads no other actor's dots of a large counter. */
+/** Returns the live entries of one actor. In a large counter, it does not read the entries of the other actors. */
 const liveOf = (record: StoredRecord, actor: Actor): readonly Entry[] =>
   record.liveOf?.(actor) ?? ofKind(record.entries, 'live').filter((entry) => entry.actor === actor);
 

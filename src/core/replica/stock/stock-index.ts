@@ -1,11 +1,14 @@
 /**
- * What a replica stores about stocks beside their records. None of it is replicated.
+ * Stores what a replica must know about stocks beside their records. None of it is replicated. There are three kinds of
+ * key, and each ends with the path of a stock's map:
  *
- *     i map            the stocks to review when the members change. A leaf lists only those that name it
- *     r map → amount   what the app has reserved. A further byte marks a standing reserve
- *     f map            a *fence*: the replica may lack its own earlier lines of this stock. Without a map: of any stock
+ *     i <map>            The stock is *listed* in the index, so it is reviewed when the membership changes.
+ *     r <map> → amount   The app has reserved this amount. A further byte marks a standing reserve.
+ *     f <map>            The stock is *fenced*: the replica may lack lines that it has written itself (keeper.ts).
+ *                        If the path is empty, all stocks are fenced.
  *
- * Without the list, finding the stocks would take a scan of all records.
+ * Without the index, finding the stocks would take a scan of all records. A member lists every stock that has a line. A
+ * leaf lists only those in which a line names it, or of which it has a standing reserve.
  */
 import type { Path } from '../../../../crdts/encoding/path.ts';
 import { NO_BYTES } from '../../../../crdts/records/record.ts';
@@ -14,24 +17,27 @@ import { type Reader, Writer } from '../../../../crdts/encoding/bytes.ts';
 import { endOfKeys } from '../../../../crdts/ordered/stored-map.ts';
 import { readChecksummed, withChecksum } from '../../sync/checksummed.ts';
 
-/** In the key space of a replica's own state (sync/key-spaces.ts). Earlier releases ignore these keys. */
+/** These keys are in the range for a replica's own state (../../sync/key-spaces.ts). Earlier releases ignore them. */
 export const LISTED_STOCKS: Key = 'h\0\0Ki';
 const RESERVED: Key = 'h\0\0Kr';
 const FENCED: Key = 'h\0\0Kf';
 
-/** Stands for all stocks in `fence`. */
+/** Pass this to `fence` to fence all stocks. */
 export const EVERY_STOCK: Path = '';
 
 export interface Reservation {
   readonly amount: number;
-  /** The leaf refills it while it is connected. */
+  /** Whether the leaf refills the reservation while it is connected (refills.ts). */
   readonly isStanding: boolean;
 }
 
 const NONE: Reservation = { amount: 0, isStanding: false };
 
 export class StockIndex {
-  /** False if no stock was listed at the start or since. */
+  /**
+   * Whether a stock was listed when the replica started, or has been since. While it is false, reviews and fences are
+   * skipped.
+   */
   isUsed: boolean;
   readonly #store: OrderedStore;
   readonly #fenced = new Set<Path>();
@@ -43,14 +49,14 @@ export class StockIndex {
       for (const [key] of store.range(FENCED, endOfKeys(FENCED))) this.#fenced.add(key.slice(FENCED.length));
   }
 
-  /** Returns true if the stock was not listed. */
+  /** Lists the stock. Returns true if it was not listed before. */
   add(map: Path): boolean {
     if (this.#store.get(LISTED_STOCKS + map) !== undefined) return false;
     this.#store.put(LISTED_STOCKS + map, NO_BYTES);
     return (this.isUsed = true);
   }
 
-  /** Call when a leaf evicts the stock. */
+  /** Removes the stock from the index, with its reservation and its fence. Call it when a leaf evicts the stock. */
   delete(map: Path): void {
     for (const kind of [LISTED_STOCKS, RESERVED, FENCED]) this.#store.delete(kind + map);
     this.#fenced.delete(map);
@@ -62,7 +68,9 @@ export class StockIndex {
     return Array.from(keys, ([key]) => key.slice(LISTED_STOCKS.length));
   }
 
-  /** A corrupt reservation counts as none, so its share goes back. */
+  /**
+   * Returns the amount 0 if nothing is reserved. A corrupt reservation counts as none, so a leaf gives that share back.
+   */
   reservationOf(map: Path): Reservation {
     const stored = this.#store.get(RESERVED + map);
     const read = (reader: Reader): Reservation => ({

@@ -1,17 +1,26 @@
 /**
- * Judges a leaf's writes to stocks (crdts/stocks/stock-ledger.ts), and describes writes to stocks for the write rules.
+ * Validates a leaf's writes to stocks (crdts/stocks/stock-ledger.ts), and describes writes to stocks for the app's
+ * write rules.
  *
- * A member checks a leaf's lines with or without write rules. Otherwise a modified client, or a device whose share was
- * reclaimed, could sell what it does not hold. In the notation of stock-path.ts, the leaf A may raise these lines:
+ * A member validates a leaf's lines even if it has no write rules. Otherwise a modified client, or a device whose share
+ * was reclaimed, could sell what it does not hold. In the notation of crdts/stocks/stock-path.ts, the leaf A may raise
+ * these lines:
  *
- *     A+, A+B    additions     always
- *     A-, A>B    takes, gifts  as far as A's balance stays at or above zero
- *     A>A        the *mark*    if the generation allows a shortfall. The marked part of a take needs no share
- *     A<A        an allowance  if the same batch creates the stock, or the generation allows a shortfall already
- *     A<B, A!B                 never: only members reclaim shares and pay debts
+ *     A+, A+B    additions            always
+ *     A-, A>B    takes and gifts      as far as A's balance stays at or above zero
+ *     A>A        the mark             if the stock's generation allows a shortfall
+ *     A<A        an allowance         if the same batch creates the stock, or a shortfall is allowed already
+ *     A<B, A!B   reclaims, payments   never, because only members do that
  *
- * Known limit: a leaf also forwards the lines of other holders, and a member cannot tell those from forged ones. It checks
- * only that they grow and that their events may belong to their writers. Refusing more could cancel a real sale.
+ * An *allowance* permits a shortfall, which means that more may be taken than was added. The *mark* counts how much of
+ * A's takes had already happened when they were recorded. The marked part of a take needs no share.
+ *
+ * For example, A has a balance of 2 and sends a batch that raises `A-` by 3. The balance would be −1, so the batch is
+ * refused. If the stock allows a shortfall and the batch also raises `A>A` by 3, it is accepted.
+ *
+ * Known limit: a leaf also forwards the lines of other shareholders, and a member cannot tell those from forged ones.
+ * It checks only that they grow, and that their events may belong to their writers. A stricter check could cancel a
+ * real sale.
  */
 import type { Actor } from '../../../../crdts/causality/dot.ts';
 import { readStored } from '../../../../crdts/errors/corruption.ts';
@@ -50,7 +59,10 @@ const STRICT = 'This stock does not allow a take that has already happened.';
 const BEYOND_SHARE =
   "The amount exceeds this device's share of the stock. An earlier addition may have been refused, or the share reclaimed.";
 
-/** The refusals that further records of the same stock could lift (take-covers.ts). */
+/**
+ * The reasons for a refusal that further records of the same stock could remove, such as a gift that has not been seen
+ * yet (take-covers.ts).
+ */
 const COVERABLE = [BEYOND_SHARE, STRICT, NOT_NEW];
 
 /** The change of one record of a stock. */
@@ -71,21 +83,25 @@ interface Records {
 }
 
 /**
- * What the leaf's lines in one stock are checked against. Reading the whole ledger with the batch applied would cost more
- * with every device that has ever sold. So the effect of the batch is the difference between two small ledgers.
+ * The ledgers against which a leaf's lines in one stock are validated. Reading the whole ledger with the batch applied
+ * would cost more with every device that has ever sold. So the effect of the batch is computed as the difference
+ * between two small ledgers, and added to the stored one.
  */
 interface Ledgers {
   /** The whole ledger as it is stored, from the cache. */
   readonly stored: Ledger;
   /** Only the records that the batch changes, as they are stored. */
   readonly changedBefore: Ledger;
-  /** Only the records that the batch changes, as they would be. */
+  /** Only the records that the batch changes, as they would be after the batch. */
   readonly changedAfter: Ledger;
 }
 
 // ---------------------------------------------------------------- checking a leaf's batch
 
-/** Returns the first refusal of the changes that the leaf with this id has sent, or null. Throws `RecordDamaged`. */
+/**
+ * Validates the changes that the leaf with this id has sent. Returns the first refusal, or null if they are valid.
+ * Throws `RecordDamaged`.
+ */
 export function checkLedgers(shares: Shares, leaf: string, changes: readonly Change[]): Refusal | null {
   for (const [map, ofStock] of byStock(changes)) {
     const refusal = checkStock(shares, leaf, map, ofStock);
@@ -124,9 +140,12 @@ function checkStock(shares: Shares, leaf: string, map: Path, ofStock: readonly S
 }
 
 /**
- * A leaf cannot forward the node record that names an actor. So a member that was off does not know the actors that others
- * have used meanwhile, and the leaf's own take may depend on a gift by one of them. Such an actor passes only while a member
- * that could know it is away, and never in a line of the leaf or of a member that is connected.
+ * Whether an event of this actor may have been written by the line's writer.
+ *
+ * Node records say which actors belong to a node, and a leaf cannot forward them. So a member that was off does not
+ * know the actors that other nodes have begun to use meanwhile. It cannot simply refuse them, because the leaf's own
+ * take may depend on a gift by such an actor. An unknown actor is therefore accepted, but only while some member that
+ * could know it is away. It is never accepted in a line of the leaf itself or of a connected member.
  */
 function mayBeOfWriter(core: Core, leaf: string, { writer }: Line, actor: Actor): boolean {
   const node = core.identity.nodeOf(actor);
@@ -135,17 +154,22 @@ function mayBeOfWriter(core: Core, leaf: string, { writer }: Line, actor: Actor)
   return [...core.holders.listed()].some((member) => !isConnected(core, member));
 }
 
-/** Whether the node is this member, or one that it reaches. The holders of an idle space have no links in that space. */
+/**
+ * Whether the node is this member, or a member that it can reach. The holders of an idle space have no links in that
+ * space, so the space is asked too.
+ */
 const isConnected = ({ identity, memberLinks, space }: Core, node: string): boolean =>
   node === identity.node ||
   [...memberLinks].some((link) => link.isReady && link.info?.node === node) ||
   space?.isReachable(node) === true;
 
+/** Validates the leaf's own allowances, marks, takes and gifts in one stock. Returns the first refusal, or null. */
 function checkOwnLines(map: Path, own: readonly LineChange[], ledgers: Ledgers, records: Records): Refusal | null {
   const { stored, changedAfter } = ledgers;
   const takenByGeneration = growthByGeneration(own.filter(({ line }) => line.sign === '-'));
   const markedByGeneration = growthByGeneration(own.filter(({ line }) => isHappened(line)));
-  // While the stock exists, no generation counts as new. So a delete of the stock must be in an earlier batch.
+  // While the stock exists, no generation counts as new. So a leaf that replaces a stock with one that allows a
+  // shortfall must delete the old one in an earlier batch.
   const firstNewGeneration = stored.exists ? Number.POSITIVE_INFINITY : stored.nextGeneration;
   for (const { change, line } of own) {
     const { generation } = line;
@@ -154,7 +178,7 @@ function checkOwnLines(map: Path, own: readonly LineChange[], ledgers: Ledgers, 
       const createsStock = generation >= firstNewGeneration && changedAfter.isOpen(generation);
       if (!wasAllowed && !createsStock) return refusalOf(change.path, NOT_NEW);
     } else if (isHappened(line)) {
-      // An allowance in the same batch counts. If the leaf may not write that allowance, its own check refuses the batch.
+      // An allowance in the same batch counts. If the leaf may not write it, the branch above refuses the batch.
       if (!wasAllowed && !changedAfter.allowsShortfallIn(generation)) return refusalOf(change.path, STRICT);
     } else {
       const taken = takenByGeneration.get(generation) ?? 0n;
@@ -176,19 +200,23 @@ function balanceAfter({ writer, generation }: Line, { stored, changedBefore, cha
   return stored.balanceOf(writer, generation) + difference;
 }
 
-/** `lines` must have at most one line per generation, as one holder's takes or marks do. */
+/**
+ * Returns the growth of each line, by its generation. `lines` must have at most one line per generation, as the takes
+ * or the marks of one shareholder do.
+ */
 const growthByGeneration = (lines: readonly LineChange[]): Map<number, bigint> =>
   new Map(lines.map(({ change, line }) => [line.generation, growthOf(change)]));
 
 /**
- * Returns the stored amount of the leaf's mark if the mark has overtaken this take or gift, and otherwise 0. A stock that
- * allows no shortfall has no mark.
+ * Returns the stored amount of the leaf's mark if the mark has arrived ahead of this take or gift, and otherwise 0. A
+ * stock that allows no shortfall has no mark.
  *
- * A leaf that sends its current records instead of batches may deliver them out of order. The mark `A>A` may then be
- * stored before the line `A-` of its take, which would seem to be unmarked. The mark may also be stored before an earlier
- * gift. It counts as ahead if it is newer than the stored line, and the change does not make the line newer than the mark.
+ * A leaf that sends its current records instead of its batches may deliver them out of order. The mark `A>A` may then
+ * be stored before the line `A-` of the same take, and the take would be refused because it seems to be unmarked. The
+ * mark may also be stored before an earlier gift. So the mark counts as ahead if it is newer than the stored line, and
+ * the change does not make the line newer than the mark.
  *
- * Known limit: the mark does not tell how much of it is ahead, so all of it counts.
+ * Known limit: the mark does not tell how much of its amount is ahead, so all of it counts.
  */
 function markedAhead(map: Path, { change, line }: LineChange, { storedAt, proposedAt }: Records): bigint {
   const markPath = linePath(map, { ...line, sign: '>', other: line.writer });
@@ -203,7 +231,10 @@ const latestTimeOf = (entries: readonly Entry[]): number =>
 
 const refusalOf = (path: Path, reason: string): Refusal => ({ path, key: nameAt(path, 0), reason });
 
-/** Whether the change lowers a line. A tombstone counts even if it has no effect yet, because it may cancel later additions. */
+/**
+ * Whether the change lowers a line. A tombstone counts as lowering even if it has no effect yet, because it may cancel
+ * additions that arrive later.
+ */
 const isLowering = (change: Change): boolean =>
   change.added.some((entry) => entry.kind !== 'live' || chainOf(entry).minus > 0) ||
   endsChain(change) ||
@@ -225,15 +256,18 @@ function byStock(changes: readonly Change[]): Map<Path, StockChange[]> {
 
 // ---------------------------------------------------------------- covers (take-covers.ts)
 
-/** Returns the map of the refused stock, if more of its records could make the batch valid. Otherwise returns null. */
+/**
+ * Returns the map of the stock that has caused the refusal, if more records of that stock could make the batch valid.
+ * Otherwise returns null.
+ */
 export function stockLackingCover(refusal: Refusal | null | undefined): Path | null {
   if (!refusal || !COVERABLE.includes(refusal.reason)) return null;
   return stockRecordAt(refusal.path)?.map ?? null;
 }
 
 /**
- * Returns the map of the record's stock, if the record is a flag or an allowance, or lets this leaf spend more. Otherwise
- * returns null.
+ * Returns the map of the record's stock, if the record could make a refused write of this leaf valid. That is so for a
+ * flag, an allowance, and any line that lets the leaf spend more. Otherwise returns null.
  */
 export function stockCoveredBy(path: Path, leaf: string): Path | null {
   const record = stockRecordAt(path);
@@ -248,7 +282,10 @@ export function stockCoveredBy(path: Path, leaf: string): Path | null {
 
 // ---------------------------------------------------------------- what the write rules see
 
-/** Yields what a rule per record is asked about, with its path. The records of a stock are one write. */
+/**
+ * Yields the writes of a batch as a rule for single writes sees them, each with its path. All records of one stock are
+ * combined into one write, because a rule is about the stock's amount and not about the lines of its ledger.
+ */
 export function* writesIn(batch: ProposedBatch): Generator<[Path, ProposedWrite]> {
   for (const change of batch.changes) {
     if (stockRecordAt(change.path) !== null) continue;
@@ -260,7 +297,10 @@ export function* writesIn(batch: ProposedBatch): Generator<[Path, ProposedWrite]
   }
 }
 
-/** Describes all changes of the batch to one stock as one write. Its values are the stock's whole amounts. */
+/**
+ * Describes all changes of the batch to one stock as one write. Its old and new values are the amounts of the whole
+ * stock.
+ */
 function stockWriteOf(map: Path, ofStock: readonly StockChange[], batch: ProposedBatch): ProposedWrite {
   const { reader, token, space, restoreOf } = batch;
   const stored = reader.ledgerOf(map);
@@ -286,14 +326,20 @@ function stockWriteOf(map: Path, ofStock: readonly StockChange[], batch: Propose
   };
 }
 
-/** Whether the reader's batch, of which `changes` are a part, has a take from this stock that had already happened. */
+/**
+ * Whether the batch that `reader` is validating has a take from this stock that had already happened. `changes` are a
+ * part of that batch.
+ */
 export function hasHappenedIn(reader: SpaceReader, map: Path, changes: readonly Change[]): boolean {
   const stored = reader.ledgerOf(map);
   const after = totalsIn(reader.after, stored, map);
   return after.happened > stored.happened || reliesOnStoredMark(reader, stored, map, changes);
 }
 
-/** Whether a take among `changes` exceeds its share, and its mark is stored already. See `markedAhead`. */
+/**
+ * Whether a take among `changes` exceeds the share, and is valid only because its mark has arrived ahead of it. See
+ * `markedAhead`.
+ */
 function reliesOnStoredMark(reader: SpaceReader, stored: Ledger, map: Path, changes: readonly Change[]): boolean {
   const records: Records = {
     storedAt: (path) => reader.records.entries(path),
@@ -303,15 +349,17 @@ function reliesOnStoredMark(reader: SpaceReader, stored: Ledger, map: Path, chan
     const record = stockRecordAt(change.path);
     if (record?.map !== map || record.line?.sign !== '-') return false;
     const { line } = record;
-    // After a wall clock was set back, an old mark seems to be ahead. A take within the share relies on no mark.
+    // If the leaf's wall clock was set back, an old mark seems to be ahead of a new take. An ordinary take must not be
+    // reported as having happened for that reason, so only a take beyond the share counts.
     const isBeyondShare = stored.balanceOf(line.writer, line.generation) < growthOf(change);
     return isBeyondShare && markedAhead(map, { change, line }, records) > 0n;
   });
 }
 
 /**
- * Returns the totals of the stock as the reader shows it. Reads only the records that may differ from the `stored` ledger:
- * those that the reader overlays, and the open flags, which a large delete may hide before it has removed them.
+ * Returns the totals of the stock as the reader shows it. This reads only the records that may differ from the `stored`
+ * ledger. Those are the records that the reader overlays, and the flags of the open generations, which a large delete
+ * may hide before it has removed them.
  */
 function totalsIn(reader: SpaceReader, stored: Ledger, map: Path): Totals {
   const start = stockPrefix(map);

@@ -1,15 +1,20 @@
 /**
- * Lets a member that closes give its shares to the members that stay. Nobody could sell those shares while it is off. It
- * does so only if all other members stay (fair-shares.ts). Otherwise it only finishes the reviews that are due.
+ * Lets a member that is closing hand its shares over to the members that keep running, because nobody could sell those
+ * shares while it is off. It hands over only if all other members stay (fair-shares.ts explains why). Otherwise it only
+ * finishes the reviews that are due.
  *
- *     `stopping` to every peer ─▶ `staying` from every member that can take shares ─▶ a pass of reviews gives them away
+ * For example, A, B and C have 10 each, and A closes:
  *
- * Both sides check that all others stay. A member of an earlier release does not check when it closes, and gives its
- * shares to any member that answers. Of two members that close together, at least one has the other's `stopping` before
- * it could answer, so at most one hands over.
+ * 1. A sends `stopping` to every peer.
+ * 2. B and C each see that all members except A keep running, and answer with `staying`.
+ * 3. When A has both answers, it reviews all stocks, and gives 5 to B and 5 to C.
  *
- * This file has both sides of that exchange. balancer.ts makes the gifts, and src/api/store/features/hand-over.ts waits
- * for them. A leaf gets `stopping` too, and only notes it (keeper.ts).
+ * Both sides check that all others stay. The answering side must do so because a member of an earlier release does not
+ * check when it closes, and gives its shares to any member that answers. If two members close together, at least one of
+ * them has begun to close before it gets the other's `stopping`, and does not answer. So at most one hands over.
+ *
+ * This file has both sides of the exchange. balancer.ts makes the gifts, and src/api/store/features/hand-over.ts waits
+ * for them. A leaf gets `stopping` too, but only remembers it (keeper.ts).
  */
 import type { Link } from '../../sync/link.ts';
 import { mayHandOver } from './fair-shares.ts';
@@ -17,7 +22,7 @@ import type { Reviews } from './reviews.ts';
 import { nodeOf, type Shares } from './shares.ts';
 
 /**
- * How far a member that closes has got with its shares.
+ * How far a member that is closing has got with the hand-over of its shares.
  *
  * - `alone`: no other member is linked and running, so nobody can take a share.
  * - `asking`: all other members seem to stay, but not all have answered `stopping` with `staying` yet.
@@ -29,7 +34,10 @@ type StopState = 'alone' | 'asking' | 'giving' | 'given';
 export class Stopping {
   readonly #shares: Shares;
   readonly #reviews: Reviews;
-  /** The members that have answered this one's `stopping`. A share that is given to a silent member is lost to both. */
+  /**
+   * The members that have answered this member's `stopping`. The hand-over waits for the answers, because a silent
+   * member may be unreachable. If a share were given to it, neither member could sell that share.
+   */
   readonly #answered = new Set<string>();
   #hasAllAnswers = false;
 
@@ -52,7 +60,9 @@ export class Stopping {
     return this.#hasAllAnswers && this.#isFirst;
   }
 
-  /** Sends `stopping` to all peers that know stocks. An idle space first opens its links. */
+  /**
+   * Begins the hand-over by sending `stopping` to all peers that support stocks. An idle space first opens its links.
+   */
   begin(nowMs: number): void {
     const shares = this.#shares;
     shares.isStopping = true;
@@ -68,7 +78,7 @@ export class Stopping {
     shares.send(link, { type: 'stopping', shard: shares.core.engine.shard });
   }
 
-  /** Handles a member's `staying`. The last one starts the hand-over. */
+  /** Handles a member's `staying`. The last answer starts the review of all stocks, which gives the shares away. */
   peerStays(link: Link): void {
     const shares = this.#shares;
     if (!shares.isStopping || link.info?.role !== 'member') return;
@@ -80,14 +90,14 @@ export class Stopping {
     if (this.isGivingAll) this.#reviews.scheduleAll();
   }
 
-  /** It has a meaning only after `begin`. */
+  /** The progress of the hand-over. It is meaningful only after `begin`. */
   get state(): StopState {
     if (this.#isFirst && !this.#hasAllAnswers) return 'asking';
     if (this.#shares.runningLinks.length === 0) return 'alone';
     return this.#reviews.isIdle ? 'given' : 'giving';
   }
 
-  /** Call if the time for the hand-over has run out. */
+  /** Logs a warning. Call it if the time for the hand-over has run out. */
   abandon(): void {
     const { core } = this.#shares;
     core.log('warn', 'the hand-over of stocks has timed out; other members cannot sell the shares that stay here', {});
@@ -95,7 +105,10 @@ export class Stopping {
 
   // ---------------------------------------------------------------- on the other members
 
-  /** Answers a member's `stopping`. This member offers to take the shares if it stays, and sees that all others do. */
+  /**
+   * Handles another member's `stopping`. This member answers with `staying` only if it can take shares, and sees that
+   * all members except the sender keep running.
+   */
   answer(link: Link): void {
     const shares = this.#shares;
     if (!shares.isResident || !this.#allStayBut(nodeOf(link))) return;
@@ -104,6 +117,9 @@ export class Stopping {
 
   // ---------------------------------------------------------------- who stays
 
+  /**
+   * Whether this member is the first to close, which means that there are other members and all of them keep running.
+   */
   get #isFirst(): boolean {
     return this.#allStayBut(this.#shares.self);
   }
@@ -113,7 +129,10 @@ export class Stopping {
     return mayHandOver(others.length + 1, others.filter((node) => this.#stays(node)).length);
   }
 
-  /** The holders of an idle space have no links, so their links in the default space count. */
+  /**
+   * Whether the member is running and has not begun to close. The holders of an idle space have no links in that space,
+   * so their links in the default space count instead.
+   */
   #stays(node: string): boolean {
     const shares = this.#shares;
     if (node === shares.self) return !shares.isStopping;

@@ -1,29 +1,44 @@
 /**
- * Keeps a valid take from being refused when a leaf sends its current records instead of batches (held-records.ts). A
- * line of a ledger has the timestamp of the last batch that raised it, so what *covers* a take may seem to follow it:
+ * Keeps a member from refusing a valid take when a leaf sends its current records instead of its batches. Leaves of
+ * earlier releases do that, and so does a leaf that has lost the history of its batches. The member holds such records,
+ * groups them into batches by their timestamps, and releases those for validation (../rules/receiving/held-records.ts).
  *
- *     written: add 3 │ take 2 │ add 5          sent: take 2 │ add 8
+ * The *cover* of a take is the records that make it valid, such as the addition that gave the leaf its share. A line of
+ * a ledger has only the timestamp of the last batch that raised it, so the cover may seem to come after the take:
  *
- * So a batch that lacks its cover is judged again, together with the later batches that may have that cover. The batches
- * are joined only if all of them are allowed. Otherwise the take is postponed, and the leaf sends it again after the later
- * batches have their own verdicts. The take is also postponed while its cover may be among records that have not arrived.
- * It is refused if no cover can come, or if the leaf's rounds have failed for `COVER_WAIT_MS`.
+ *     the leaf has written:   add 3 │ take 2 │ add 5
+ *     the member sees:                take 2 │ add 8
  *
- * A postponed take is neither joined nor held, so a device gains nothing from the wait.
+ * Validated alone, this take would exceed a share of 0. So a batch that lacks its cover is validated again, together
+ * with the later batches that may contain the cover. If that group is valid, all of it is accepted. Otherwise the take
+ * is *postponed*: the member drops it without refusing it, and the leaf sends it again after the later batches have
+ * been validated on their own. The take is also postponed while its cover may be among records that have not arrived.
+ * It is refused if no cover can come, or if the leaf's anti-entropy rounds have failed for `COVER_WAIT_MS`.
+ *
+ * The member neither stores a postponed take nor keeps it in memory, so a modified client gains nothing from the wait.
  */
 import type { Path } from '../../../../crdts/encoding/path.ts';
 import type { Judge, JudgeParts } from '../rules/judging/judge.ts';
 import type { Arrival, Verdict } from '../rules/judging/verdict.ts';
 import { stockCoveredBy, stockLackingCover } from './stock-judging.ts';
 
-/** How long takes wait while the leaf's rounds keep failing. One record that is never valid fails all of those rounds. */
+/**
+ * How long takes are postponed while the leaf's anti-entropy rounds keep failing. The wait needs a limit, because a
+ * single record that never becomes valid makes all of those rounds fail.
+ */
 const COVER_WAIT_MS = 30_000;
-/** How often each held record may be judged again, on average. Beyond that, takes are postponed instead. */
+/**
+ * How often each held record may be validated again, on average. This bounds the work that a leaf can cause. Beyond it,
+ * takes are postponed without a search for their cover.
+ */
 const REPEATS_MAX = 8;
 
 type Batch = readonly Arrival[];
 
-/** Judges one batch, like `Judge.reachVerdict`. The verdict may include later batches. Returns null if it is postponed. */
+/**
+ * Validates one batch, like `Judge.reachVerdict`. The result may also apply to later batches that cover this one.
+ * Returns null if the batch is postponed.
+ */
 export type VerdictOn = (batch: Batch) => Verdict | null;
 
 /** The batches that held-records.ts releases together. A take's cover is looked for among them. */
@@ -32,20 +47,26 @@ interface Release {
   readonly batches: readonly Batch[];
   /** Whether a cover may be outside `batches`, for example because it has not arrived. */
   readonly mayLackCover: () => boolean;
-  /** The position of the batch that is being judged. */
+  /** The position of the batch that is being validated. */
   position: number;
-  /** By stock: the positions of the batches that may cover a take. Undefined until a take needs a cover. */
+  /**
+   * For each stock, the positions of the batches that may cover a take. It is computed when a take first needs a cover.
+   */
   covers: Map<Path, Set<number>> | undefined;
-  /** The work that searches may still do. Judging a record again costs 1, and so does passing over a covering batch. */
+  /**
+   * The work that the searches for covers may still do. Validating a record again costs 1. So does skipping a covering
+   * batch that is not later than the take, or is in the group already.
+   */
   budget: number;
 }
 
 /**
  * How the search for a batch's cover has ended.
  *
- * - `covered`: the batch is allowed together with later batches. `verdict` is that on all of them.
- * - `unchecked`: the rules could not judge those batches yet.
- * - `inconclusive`: later batches may be the cover, but the budget ran out, or they were refused together with the batch.
+ * - `covered`: the batch is valid together with later batches. `verdict` is the result for all of them.
+ * - `unchecked`: the write rules could not validate those batches yet.
+ * - `inconclusive`: later batches may be the cover, but the budget ran out, or they were refused together with the
+ *   batch.
  * - `noCover`: no later batch of the release can be the cover.
  */
 type Search =
@@ -58,8 +79,9 @@ export class TakeCovers {
   /** Whether a take has been postponed since the leaf's last complete round. */
   #hasPostponed = false;
   /**
-   * The monotonic time from which `COVER_WAIT_MS` runs, or infinity while it does not run. It starts at the end of the round
-   * that has postponed a take, because that round alone may take longer than the whole wait.
+   * The monotonic time at which the wait of `COVER_WAIT_MS` began, or infinity if there is no wait. The wait begins
+   * only at the end of the round that has postponed a take, because that round alone may take longer than the whole
+   * wait.
    */
   #waitingSinceMs = Infinity;
 
@@ -68,7 +90,10 @@ export class TakeCovers {
     this.#judge = judge;
   }
 
-  /** Call when a round ends or the leaf falls silent. With `isComplete`, all that the leaf has sent has a verdict. */
+  /**
+   * Call when an anti-entropy round of the leaf ends, or the leaf falls silent. `isComplete` says that everything that
+   * the leaf has sent was accepted or refused.
+   */
   roundEnded(isComplete: boolean): void {
     if (isComplete) this.#hasPostponed = false;
     if (this.#hasPostponed) this.#waitingSinceMs = Math.min(this.#waitingSinceMs, this.#parts.now().monoMs);
@@ -76,7 +101,7 @@ export class TakeCovers {
   }
 
   /**
-   * Returns the function that judges each of `batches`. Call it in their order, though batches may be skipped.
+   * Returns a function that validates one of `batches`. Call it for the batches in their order. Batches may be skipped.
    * `mayLackCover` tells whether a cover may be outside `batches`.
    */
   among(batches: readonly Batch[], mayLackCover: () => boolean): VerdictOn {
@@ -112,8 +137,9 @@ export class TakeCovers {
   }
 
   /**
-   * Judges the current batch together with the later batches that may cover its take from the stock at `firstMap`. One of
-   * those may take from another stock, and need a cover itself. So the group grows until it is allowed or cannot grow.
+   * Validates the current batch together with the later batches that may cover its take from the stock at `firstMap`.
+   * One of those batches may take from another stock, and need a cover itself. So the group grows until it is valid or
+   * cannot grow any further.
    */
   #searchCover(firstMap: Path, release: Release): Search {
     if (release.budget <= 0) return { type: 'inconclusive' };
