@@ -107,8 +107,8 @@ export const RECORDED_STORIES: readonly RecordedStory[] = [
     patches: [
       [
         'app/collections/orphans/orphans',
-        'this.#finder.staysListed(id, note)',
-        'this.#finder.staysListed(id, note) && (this.#change([this.#state.idOf(note)], []), true)',
+        'this.#finder.staysListed(id, receipt)',
+        'this.#finder.staysListed(id, receipt) && (this.#change([this.#state.idOf(receipt)], []), true)',
       ],
     ],
   },

@@ -96,7 +96,7 @@ export class OrphanDocuments implements OrphanFinder {
     return keys;
   }
 
-  idOfNote(key: string, reason: string): string | undefined {
+  idOfReceipt(key: string, reason: string): string | undefined {
     return reason === ORPHAN_DOCUMENT_REASON && this.#rowOf(key) !== undefined ? key : undefined;
   }
 
@@ -143,7 +143,7 @@ export class OrphanDocuments implements OrphanFinder {
   }
 
   /** A row that is hidden may be about to be purged, so its chunks are not saved yet. */
-  noteInSync(): void {
+  markSaved(): void {
     const { records } = parentsOf(this.#table.hub);
     const events = this.#own.clone();
     for (const key of this.#unsaved) {

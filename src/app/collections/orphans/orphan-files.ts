@@ -78,7 +78,7 @@ export class OrphanFiles implements OrphanFinder {
       .map((each) => nameAt(each, 0));
   }
 
-  idOfNote(key: string, reason: string): string | undefined {
+  idOfReceipt(key: string, reason: string): string | undefined {
     return reason === ORPHAN_FILE_REASON && this.#rowOf(key) !== undefined ? key : undefined;
   }
 

@@ -27,7 +27,7 @@ import { pathOfNode, recordOf } from '../../../core/cluster/node-record.ts';
 import { dotOfId, idOf } from '../../../core/cluster/notices.ts';
 import { hostOf } from '../../../../crdts/handles/host-owner.ts';
 import type { Reference } from '../schema/definition.ts';
-import type { Note, Orphan, OrphanFinder } from './orphans.ts';
+import type { Receipt, Orphan, OrphanFinder } from './orphans.ts';
 import { decidesExistence, parentsOf } from '../relations/parents.ts';
 import {
   belongingsOf,
@@ -92,7 +92,7 @@ export class OrphanRows implements OrphanFinder {
     return id === undefined ? [] : [id];
   }
 
-  idOfNote(key: string, reason: string): string | undefined {
+  idOfReceipt(key: string, reason: string): string | undefined {
     const start = `${this.#table.definition.name}/`;
     const id = key.slice(start.length);
     return isOrphanReason(reason) && key.startsWith(start) && !id.includes('/') ? id : undefined;
@@ -123,7 +123,7 @@ export class OrphanRows implements OrphanFinder {
       if (!isSaved) this.#unsaved.set(id, [...(this.#unsaved.get(id) ?? []), entry]);
       const isLate = this.#late.events.has(entry.actor, entry.n);
       if (hasId(records, reference.parent, parent)) {
-        if (isSaved && !isLate) this.#noteIfLate(reference, parent, entry);
+        if (isSaved && !isLate) this.#rememberIfLate(reference, parent, entry);
         continue;
       }
       const mayGoWithParent = isSaved && !hasTrash(reference) && this.#isInsert(id, entry);
@@ -157,7 +157,7 @@ export class OrphanRows implements OrphanFinder {
   }
 
   /** The parent is a stored orphan. When it is dismissed, the tombstone that tells the time of the delete above it is long gone. */
-  #noteIfLate(reference: Reference, parentId: string, entry: Entry): void {
+  #rememberIfLate(reference: Reference, parentId: string, entry: Entry): void {
     if (![...this.#rowsAbove(reference, parentId)].some((map) => this.#wasDeletedBefore(map, entry))) return;
     this.#late.events.add(entry.actor, entry.n);
     this.#isLateUnstored = true;
@@ -194,7 +194,7 @@ export class OrphanRows implements OrphanFinder {
     return { ...orphan, removal: (host) => prefixes.flatMap((prefix) => removalsUnder(host, prefix)) };
   }
 
-  noteInSync(): void {
+  markSaved(): void {
     const events = this.#own.clone();
     for (const { actor, n } of [...this.#unsaved.values()].flat()) events.remove(actor, n, n);
     this.#saved.add(events);
@@ -207,7 +207,7 @@ export class OrphanRows implements OrphanFinder {
    * What was handed back stays listed if somebody else has removed the row. So does its note, since they may undo that.
    * The saved rows of the story above do not stay. A script, such as `spaces move`, may have removed their parent just before them.
    */
-  staysListed(id: string, { name, reason }: Note): boolean {
+  staysListed(id: string, { name, reason }: Receipt): boolean {
     const isOfAnyDelete =
       reason === HIDDEN_REASON || this.#table.definition.references.filter(isCascading).some(hasTrash);
     return !this.#table.exists(id) && !(isOfAnyDelete && this.#saved.events.has(...dotOfId(name)));

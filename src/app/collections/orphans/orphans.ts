@@ -38,7 +38,7 @@ const UNDECIDED_MS = 5_000;
 export type OrphanRecord = Pick<StoredRefusal, 'key' | 'fields' | 'type' | 'element' | 'value'> &
   Partial<Pick<StoredRefusal, 'slot'>>;
 
-export type Note = LocalItems['orphan'];
+export type Receipt = LocalItems['orphan'];
 
 export interface Orphan {
   /** The start of the ids of its refusals, in the format of `idOf`. It is the same in every tab. */
@@ -60,17 +60,17 @@ export interface OrphanFinder {
   /** Returns the ids of what this record may have made an orphan. */
   suspectsAt(path: Path): string[];
   /** Returns undefined for the note of another finder. */
-  idOfNote(key: string, reason: string): string | undefined;
+  idOfReceipt(key: string, reason: string): string | undefined;
   /** `wasFound`: it was an orphan when it was last examined. */
   find(id: string, wasFound: boolean): Orphan | undefined;
   /** The ids for which `find` may return an orphan later, although no record changes. */
   readonly undecided?: ReadonlySet<string>;
   /** Whether an item stays although `find` no longer returns its orphan. */
-  staysListed(id: string, note: Note): boolean;
-  /** True while it waits for `noteInSync`. */
+  staysListed(id: string, receipt: Receipt): boolean;
+  /** True while it waits for `markSaved`. */
   readonly hasNews?: boolean;
   /** Called when every suspect has been examined, members have all writes, and this leaf has all of theirs. */
-  noteInSync?(): void;
+  markSaved?(): void;
 }
 
 export class Orphans {
@@ -83,9 +83,9 @@ export class Orphans {
   /** The orphans that wait for the verdicts. */
   readonly #waiting = new Set<string>();
   /** The orphans that have a note, or their items, may have changed. */
-  #areNotesDue = true;
+  #areReceiptsDue = true;
   /** The orphans that had a note. A full list of refusals drops notes too. */
-  #noted: string[] = [];
+  #withReceipt: string[] = [];
   /** The orphans whose first note is being stored. A follower tab sees it only once the leader has it. */
   readonly #listing = new Set<string>();
   /** Set while orphans are listed. */
@@ -126,28 +126,28 @@ export class Orphans {
   }
 
   #work(observed: Observed): void {
-    const notes = this.#notes();
+    const receipts = this.#receipts();
     this.#cursor.pull((paths) => {
       if (paths === null) this.#finder.restart(observed);
       else this.#suspect(paths);
-      this.#areNotesDue = true;
+      this.#areReceiptsDue = true;
     });
     this.#suspect(this.#finder.search(observed));
-    for (const id of this.#areNotesDue ? notes.keys() : []) this.#suspects.add(id);
+    for (const id of this.#areReceiptsDue ? receipts.keys() : []) this.#suspects.add(id);
     // A note may be gone before the refusals report their change.
-    for (const id of this.#noted) if (!notes.has(id)) this.#suspects.add(id);
-    this.#noted = [...notes.keys()];
-    this.#areNotesDue = false;
+    for (const id of this.#withReceipt) if (!receipts.has(id)) this.#suspects.add(id);
+    this.#withReceipt = [...receipts.keys()];
+    this.#areReceiptsDue = false;
     const isDecided = (): boolean => this.#source.store.status().leaf?.onlyHere === 0;
     const mayList = this.#waiting.size > 0 && isDecided();
     for (const id of mayList ? this.#waiting : []) this.#suspects.add(id);
     let left = TURN_SUSPECTS;
     for (const id of this.#suspects) {
-      this.#examine(id, notes.get(id), mayList);
+      this.#examine(id, receipts.get(id), mayList);
       this.#suspects.delete(id);
       if (--left === 0) break;
     }
-    this.#followRefusals(notes.size > 0);
+    this.#followRefusals(receipts.size > 0);
     if (this.#finder.undecided?.size && this.#undecidedTimer === undefined)
       this.#undecidedTimer = idle(setTimeout(this.#recheckUndecided, UNDECIDED_MS));
     if (this.#suspects.size > 0 || this.#finder.isSearching) this.#schedule('soon');
@@ -157,7 +157,7 @@ export class Orphans {
 
   #awaitSync(): void {
     const { sync, leaf } = this.#source.store.status();
-    if (sync === 'in sync' && leaf?.onlyHere === 0) this.#finder.noteInSync?.();
+    if (sync === 'in sync' && leaf?.onlyHere === 0) this.#finder.markSaved?.();
     else this.#schedule('later');
   }
 
@@ -172,46 +172,46 @@ export class Orphans {
   }
 
   /** Returns the notes by the id of their orphan. */
-  #notes(): Map<string, Note> {
-    const notes = new Map<string, Note>();
-    for (const note of this.#state.all()) {
-      const id = this.#finder.idOfNote(note.key, note.reason);
-      if (id !== undefined) notes.set(id, note);
+  #receipts(): Map<string, Receipt> {
+    const receipts = new Map<string, Receipt>();
+    for (const receipt of this.#state.all()) {
+      const id = this.#finder.idOfReceipt(receipt.key, receipt.reason);
+      if (id !== undefined) receipts.set(id, receipt);
     }
-    return notes;
+    return receipts;
   }
 
   #followRefusals(isNeeded: boolean): void {
     if (isNeeded === (this.#unsubscribe !== undefined)) return;
     this.#unsubscribe?.();
-    this.#unsubscribe = isNeeded ? this.#refusals.subscribe(this.#recheckNotes) : undefined;
+    this.#unsubscribe = isNeeded ? this.#refusals.subscribe(this.#recheckReceipts) : undefined;
   }
 
-  readonly #recheckNotes = (): void => {
-    this.#areNotesDue = true;
+  readonly #recheckReceipts = (): void => {
+    this.#areReceiptsDue = true;
     this.#schedule('soon');
   };
 
-  #examine(id: string, note: Note | undefined, mayList: boolean): void {
-    const orphan = this.#finder.find(id, note !== undefined || this.#waiting.has(id));
+  #examine(id: string, receipt: Receipt | undefined, mayList: boolean): void {
+    const orphan = this.#finder.find(id, receipt !== undefined || this.#waiting.has(id));
     this.#waiting.delete(id);
-    if (note === undefined) {
+    if (receipt === undefined) {
       if (orphan === undefined || this.#listing.has(id)) return;
       if (!mayList) return void this.#waiting.add(id);
       return this.#list(id, orphan);
     }
-    const listed = this.#refusals.between(`${note.name}-`, `${note.name}.`).map((each) => each.id);
-    const stored = [this.#state.idOf(note), ...listed];
-    if (orphan === undefined && listed.length > 0 && this.#finder.staysListed(id, note)) return;
+    const listed = this.#refusals.between(`${receipt.name}-`, `${receipt.name}.`).map((each) => each.id);
+    const stored = [this.#state.idOf(receipt), ...listed];
+    if (orphan === undefined && listed.length > 0 && this.#finder.staysListed(id, receipt)) return;
     if (orphan === undefined) return this.#change(stored, []);
     const current = listingOf(orphan);
-    if (current.note.name !== note.name || current.note.digest !== note.digest)
+    if (current.receipt.name !== receipt.name || current.receipt.digest !== receipt.digest)
       this.#change(stored, this.#recordsOf(current));
     else if (listed.length === 0) this.#remove(orphan);
   }
 
-  #recordsOf({ refusals, note }: Listing): StoredRefusal[] {
-    return [...refusals, this.#state.recordOf(note)];
+  #recordsOf({ refusals, receipt }: Listing): StoredRefusal[] {
+    return [...refusals, this.#state.recordOf(receipt)];
   }
 
   #list(id: string, orphan: Orphan): void {
@@ -219,15 +219,15 @@ export class Orphans {
     this.#listing.add(id);
     const ended = (): void => {
       this.#listing.delete(id);
-      this.#noted.push(id);
+      this.#withReceipt.push(id);
     };
     // The store reports its own failure. The next change then lists the orphan again.
-    stored.finally(ended).then(this.#recheckNotes, () => {});
+    stored.finally(ended).then(this.#recheckReceipts, () => {});
   }
 
   #change(removed: readonly string[], added: readonly StoredRefusal[]): void {
     // The store reports its own failure.
-    this.#refusals.change(removed, added).then(this.#recheckNotes, () => {});
+    this.#refusals.change(removed, added).then(this.#recheckReceipts, () => {});
   }
 
   #remove({ removal }: Orphan): void {
@@ -242,7 +242,7 @@ export class Orphans {
 }
 
 /** An orphan as one refused batch, and its note. */
-type Listing = { readonly refusals: StoredRefusal[]; readonly note: Note };
+type Listing = { readonly refusals: StoredRefusal[]; readonly receipt: Receipt };
 
 function listingOf(orphan: Orphan): Listing {
   const { name, reason } = orphan;
@@ -250,7 +250,7 @@ function listingOf(orphan: Orphan): Listing {
   const digest = String(hashOf(records.map(({ fields, element, value }) => [fields, element, value].join()).join('/')));
   const batch = { ...BLANK, reason, atMs: Date.now(), batchSize: records.length, isDropped: false };
   const refusals = records.map((record, at) => ({ ...batch, ...record, id: `${name}-${digits(at, 6)}` }));
-  return { refusals, note: { key: records[0]!.key, name, reason, digest } };
+  return { refusals, receipt: { key: records[0]!.key, name, reason, digest } };
 }
 
 const forgotten = new FinalizationRegistry<() => void>((stop) => stop());

@@ -41,7 +41,7 @@ export class UndoneMoves {
     table.hub.revertListeners.add((paths) => {
       const moves = paths.flatMap((path) => this.#moveAt(path));
       for (const { id } of moves) onMove(id);
-      if (moves.length > 0) queueMicrotask(() => void this.#note(moves).catch(ignore));
+      if (moves.length > 0) queueMicrotask(() => void this.#remember(moves).catch(ignore));
     });
     // An earlier run may have left items.
     queueMicrotask(this.#wake);
@@ -53,7 +53,7 @@ export class UndoneMoves {
     return id !== undefined && reference !== undefined && this.#table.exists(id) ? [{ id, reference }] : [];
   }
 
-  async #note(moves: readonly { id: string; reference: Reference }[]): Promise<void> {
+  async #remember(moves: readonly { id: string; reference: Reference }[]): Promise<void> {
     const { definition, hub } = this.#table;
     const items = moves.flatMap(({ id, reference }): Item[] => {
       const parent = parentIdOf(parentsOf(hub).records, reference, id);

@@ -76,12 +76,12 @@ export class UnsentMoves {
     const written = write();
     this.#onMove?.(id);
     if (this.#moves.size >= this.#pruneAt) this.#prune(unsent);
-    for (const [at, reference] of changed.entries()) this.#note(pathOf(reference), left[at]!, written);
+    for (const [at, reference] of changed.entries()) this.#remember(pathOf(reference), left[at]!, written);
     return written;
   }
 
   /** A batch that throws writes nothing, so the previous move is the last one again. A batch ends in the turn in which it began. */
-  #note(path: Path, left: Move['left'], write: Write): void {
+  #remember(path: Path, left: Move['left'], write: Write): void {
     const previous = this.#moves.get(path) ?? UNKNOWN;
     this.#moves.set(path, { left, write });
     if (!this.#table.hub.source.isWriting) return;

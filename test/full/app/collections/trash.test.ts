@@ -211,7 +211,7 @@ test('rows that their device has purged before it synced are not handed back', a
   await projects.purge('p');
   const refresh = Reflect.get(LocalSpace.prototype, 'refresh');
   // The device sees each slice, but is never in sync at the moment when it looks.
-  vi.spyOn(OrphanRows.prototype, 'noteInSync').mockImplementation(() => {});
+  vi.spyOn(OrphanRows.prototype, 'markSaved').mockImplementation(() => {});
   vi.spyOn(LocalSpace.prototype, 'refresh').mockImplementation(async function (this: LocalSpace, ...args) {
     await ann.synced();
     return refresh.apply(this, args);
