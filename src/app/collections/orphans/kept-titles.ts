@@ -1,11 +1,15 @@
 /**
- * Keeps on a leaf the titles of the rows that it has written or referred to. A refusal often comes with the delete that has
- * caused it, and the store then no longer knows what the user called the row (src/app/accounts/explain.ts).
+ * Remembers on a leaf the titles of the rows that it has written or referred to. An app needs them to tell the user
+ * which work was not saved (src/app/accounts/explain.ts). But a write is often refused because its row was deleted, and
+ * by then the store no longer has the title.
  *
- * The titles are one item of the local state per collection. Only collections with the option `title` have any. A title that
- * the user may no longer read is removed while the collection is in use.
+ * For example, Ann comments on the task "Buy cups" while Bob deletes that task. Her leaf has kept the title when she
+ * wrote the comment. So the app can still say that her comment on "Buy cups" was not saved.
  *
- * Known limit: if two tabs add titles at the same moment, those of one may be lost.
+ * The titles of a collection are one item of the leaf's local state. Only collections with the option `title` have any.
+ * A title that the user may no longer read is removed, provided that the app uses the collection.
+ *
+ * Known limit: if two tabs add titles at the same moment, the titles of one tab may be lost.
  */
 import { hasCode } from '../../../../crdts/errors/error.ts';
 import { suffixOf } from '../../../../crdts/rows/row-layout.ts';
@@ -17,7 +21,10 @@ import { hostOf } from '../../../../crdts/handles/host-owner.ts';
 import type { Source } from '../../live/source.ts';
 import type { Table } from '../reading/table.ts';
 
-/** Each new title rewrites all of its collection, so these keep that to some kilobytes. The oldest titles are dropped. */
+/**
+ * The most titles per collection, and the most characters per title. Each new title rewrites all titles of its
+ * collection, so these limits keep that write small. The oldest titles are dropped, and long ones are cut.
+ */
 const TITLES_MAX = 200;
 const CHARACTERS_MAX = 100;
 
@@ -27,7 +34,10 @@ export class KeptTitles {
   readonly #table: Table;
   readonly #state: LocalState<'titles'>;
   readonly #isKeeping: boolean;
-  /** By the id of the row, oldest first. A follower tab reads a title only once the leader has it. */
+  /**
+   * The titles that are not in the local state yet, by the id of the row, oldest first. They are kept here until they
+   * are stored, because a follower tab can read a stored title only once the leader tab has it.
+   */
   readonly #unstored = new Map<string, string>();
   #isDue = false;
 
@@ -43,7 +53,10 @@ export class KeptTitles {
     this.#storeSoon();
   }
 
-  /** The store must not keep every collection that was ever used. */
+  /**
+   * Stores the titles again when the user's rights change, which removes those that the user may no longer read. The
+   * listener holds the instance weakly. Otherwise the store would keep every collection that was ever used in memory.
+   */
   static #followRights(store: Source['store'], weak: WeakRef<KeptTitles>): void {
     const stop = onRights(store, () => {
       const titles = weak.deref();
@@ -52,12 +65,16 @@ export class KeptTitles {
     forgotten.register(weak.deref()!, stop);
   }
 
-  /** Returns the title of a stored row, also a hidden one, or else the one that was kept. */
+  /**
+   * Returns the current title if the row is stored, even if it is hidden. Otherwise returns the title that was kept, if
+   * there is one and the user may read the row.
+   */
   of(id: string): string | undefined {
     if (this.#table.canHave(id) && this.#table.exists(id)) return this.#current(id);
     return this.#isKeeping && this.#mayRead()(id) ? (this.#unstored.get(id) ?? this.#stored().get(id)) : undefined;
   }
 
+  /** Remembers the row's current title. Does nothing if the row has none. */
   keep(id: string): void {
     const title = this.#isKeeping && this.#table.canHave(id) ? this.#current(id) : undefined;
     if (title === undefined) return;
@@ -92,7 +109,9 @@ export class KeptTitles {
     return new Map(this.#state.get(`${this.#table.definition.name}/`)?.titles);
   }
 
-  /** The titles of one turn are stored together, after its batch. */
+  /**
+   * Stores all titles that were kept in this turn of the event loop together, after the batch that is being written.
+   */
   #storeSoon(): void {
     if (this.#isDue) return;
     this.#isDue = true;

@@ -1,13 +1,20 @@
 /**
- * Keeps a copy (row-copy.ts) of each row that a leaf moves out of a parent that can be purged.
+ * Keeps a copy (row-copy.ts) of each row that a leaf moves out of a parent that can be purged, which means erased from
+ * the trash for good.
  *
- * Members do not wait for devices. A purge therefore erases a child whose move is still unsent, and the same sync that refuses the
- * move removes the row from the device. The refused move then comes with this copy (`RefusedAction.erased`).
+ * Members do not wait for offline devices before they purge, so a purge can erase a row that a device has moved to
+ * safety. For example:
  *
- *     moved ──▶ copied ──the leaf is in sync, and lists nothing for the row──▶ removed
+ * 1. Ann is offline, and moves the task `t1` from the project `p1` to `p2`. Her leaf copies `t1` and its comments.
+ * 2. Bob deletes `p1` and purges it. For the members, `t1` is still in `p1`, so they erase it too.
+ * 3. Ann connects. Her move is listed as unsaved, and the same sync removes `t1` from her leaf.
+ * 4. The listed move comes with the copy (`RefusedAction.erased`), so the app can save `t1` again under `p2`.
  *
- * The copy is made at the move, because the refusal and the removal arrive in either order, in parts, and in another tab. Later
- * edits of the row are handed back by themselves.
+ * The copy cannot wait until the move is refused, because the refusal and the removal arrive in either order, in parts,
+ * and possibly in another tab. Edits that follow the move are not in the copy, and are listed as unsaved on their own.
+ *
+ * A periodic *sweep* removes a copy once the leaf is in sync and lists nothing for that row, or once the user may no
+ * longer read it.
  */
 import { copiesIn, copyIn, isReturned, type StoredCopy, storedCopy } from '../../../api/store/space/moved-copies.ts';
 import { type Refusals, refusalsOf } from '../../../api/store/space/refusals.ts';
@@ -18,13 +25,19 @@ import type { Table } from '../reading/table.ts';
 import { copyOfRow, type PartsOf } from './row-copy.ts';
 import { UndoneMoves } from './undone-moves.ts';
 
-/** For one collection. Copies count towards the size of the refusals, and each sweep reads them. */
+/**
+ * The limits on the copies of one collection. A row that is moved beyond them gets no copy, or an incomplete one.
+ * Copies count towards the size of the list of refusals, and each sweep reads them all.
+ */
 const COPIES_MAX = 1_000;
 const BYTES_MAX = 6 * 2 ** 20;
-/** Documents are copied only up to this total, so that they leave room for the fields of later moves. */
+/** Documents are copied only up to this total, so that they leave room for the fields of rows that are moved later. */
 const WITH_DOCUMENTS_BYTES_MAX = 4 * 2 ** 20;
 
-/** The interval at which copies are removed, and their least age. A follower tab's status may not count its move before. */
+/**
+ * The interval between sweeps, and the age that a copy must have before it counts as no longer needed. A younger copy
+ * stays, because the status of a follower tab may not count its move as unsent yet.
+ */
 const SWEEP_MS = 5_000;
 
 export class MovedRows {
@@ -32,9 +45,9 @@ export class MovedRows {
   readonly #partsOf: PartsOf;
   readonly #refusals: Refusals;
   readonly #undone: UndoneMoves;
-  /** The ids of the rows that were moved in this turn. */
+  /** The ids of the rows that were moved in this turn of the event loop, and have yet to be copied. */
   readonly #moved = new Set<string>();
-  /** The bytes of each copy, by the key of its row. */
+  /** The size of each copy in bytes, by the key of its row. */
   #sizes = new Map<string, number>();
   #isSweepDue = false;
 
@@ -46,7 +59,10 @@ export class MovedRows {
     this.#sweepLater();
   }
 
-  /** The rows are read after the batch of the move, and before anything can arrive. */
+  /**
+   * Schedules the copy of a row that is being moved. The row is read in a microtask, which runs after the batch of the
+   * move and before anything can arrive from a member.
+   */
   keep(id: string): void {
     // The store reports its own failure.
     if (this.#moved.size === 0) queueMicrotask(() => void this.#copyMoved().catch(() => {}));
@@ -79,7 +95,7 @@ export class MovedRows {
     idle(
       setTimeout(() => {
         this.#isSweepDue = false;
-        // The store has failed, or is moving to another tab. It reports that itself.
+        // A sweep fails if the store has failed or is moving to another tab. The store reports that itself.
         if (!this.#table.hub.source.isClosed) this.#sweep().catch(() => this.#sweepLater());
       }, SWEEP_MS),
     );

@@ -1,15 +1,24 @@
 /**
- * Finds the orphan documents of a leaf (orphans.ts): declared documents that it has edited, and whose row is gone. A delete misses
- * a concurrent edit, which then brings all of the document back (src/core/replica/data/document-rescue.ts). The item has no
- * contents of its own, so the document stays stored until it is dismissed.
+ * Finds a leaf's orphan documents, for orphans.ts. Those are the documents that this leaf has edited, that the schema
+ * declares as part of a row, and whose row is gone. A document is stored as *chunks*, each of which has one or more Yjs
+ * or Automerge changes.
  *
- * It stays longer if it has edits of another leaf. That leaf may not have listed them yet, and they may build on this one's.
+ * For example, Ann edits the description of a task while Bob deletes the task. The delete misses Ann's new chunk, and
+ * the older chunks that it builds on are then written again (src/core/replica/data/document-rescue.ts). So the whole
+ * document survives without its row, and Ann's leaf lists it as unsaved. The listed item only points to the stored
+ * document, which therefore stays until the app dismisses the item.
  *
- * An app may write a document before its row. So without a sign that the row was deleted, a document waits for it, as a file does.
+ * There are four special cases:
  *
- * A delete may also leave a document untouched, as `store.delete` of the row's key does. The chunks that were saved before it are
- * no lost work (saved-references.ts). On the first use of a collection, all that members have counts as saved.
- * With a trash, only the undo of an insert or a script leaves saved chunks without a row. They are listed then, but never removed.
+ * - The document also has edits of another leaf. It then stays stored after the dismissal, because that leaf may not
+ *   have listed its edits yet, and they may build on those of this leaf.
+ * - There is no sign that the row was deleted. An app may write a document before its row, so the document first waits
+ *   for the row, as a file does (orphan-files.ts).
+ * - All chunks of this leaf were saved (saved-references.ts) before the delete, which has left the document untouched,
+ *   as `store.delete` of the row's key does. That is not lost work, so it is not listed. When a leaf first uses a
+ *   collection, all chunks that members have count as saved.
+ * - The same happens in a collection with a trash. There, only the undo of an insert or a script leaves saved chunks
+ *   without a row. So the document is listed, but it is never removed.
  */
 import { documentOf, isMarker, isRootMarker } from '../../../../crdts/documents/chunk-path.ts';
 import { Clock } from '../../../../crdts/causality/clock.ts';
@@ -34,7 +43,7 @@ import { SavedReferences } from './saved-references.ts';
 import { rowKeysOf } from '../schema/schema.ts';
 import type { Table } from '../reading/table.ts';
 
-/** The work of one turn of the event loop. */
+/** The most events of this leaf that `search` looks up in one turn of the event loop. */
 const TURN_DOTS = 2_000;
 
 interface Chunk {
@@ -49,16 +58,19 @@ export class OrphanDocuments implements OrphanFinder {
   readonly #table: Table;
   readonly #refusals: Refusals;
   #observed: Observed | undefined;
-  /** This leaf's events, as of this turn's `search`. */
+  /** All events of this leaf, as of this turn's `search`. */
   #own = new Clock();
-  /** Those that are still to be searched for chunks. */
+  /** The events of this leaf that have yet to be searched for chunks. */
   #unsearched = new Clock();
-  /** The suspects whose row this leaf has just seen go. It may get that delete without a tombstone. */
+  /**
+   * The suspects whose row this leaf has just seen disappear. That counts as evidence of a delete, because a leaf may
+   * learn of a delete without receiving its tombstone.
+   */
   readonly #deleted = new Set<string>();
   readonly #saved: SavedReferences;
-  /** The documents that may have chunks of this leaf that are not saved. */
+  /** The keys of the documents in which this leaf may have chunks that are not saved yet. */
   readonly #unsaved = new Set<string>();
-  /** Whether an actor may be a leaf's, as of this turn. Finding that out reads all node records. */
+  /** Caches the results of `#mayBeLeaf` for this turn, because computing one reads all node records. */
   readonly #isLeaf = new Map<Actor, boolean>();
 
   constructor(table: Table) {
@@ -78,6 +90,7 @@ export class OrphanDocuments implements OrphanFinder {
   search(observed: Observed): Path[] {
     this.#own = ownEventsOf(observed);
     this.#isLeaf.clear();
+    // On the first use of the collection, all events that members already have count as saved.
     if (!this.#saved.load() && this.#observed === undefined)
       this.#saved.add(this.#own.minus(unsentIn(observed.engine.store) ?? new Clock()));
     this.#observed = observed;
@@ -111,7 +124,8 @@ export class OrphanDocuments implements OrphanFinder {
       this.#unsaved.add(key);
       this.hasNews ||= !isAbsent(table, id);
     }
-    // Members are about to remove what the purge has seen.
+    // A row that is being purged is skipped for now, because members are about to remove the chunks that the purge has
+    // seen.
     if (!isAbsent(table, id) || isPurged(records, table.definition, id)) return undefined;
     const all = this.#liveAt(key);
     const chunks = all.filter(({ path }) => !isMarker(documentOf(path)!, path));
@@ -121,9 +135,11 @@ export class OrphanDocuments implements OrphanFinder {
     if (own.length === 0) return undefined;
     const tombstones = records.entries(table.pathOf(id) + ID_SUFFIX);
     const isDeleted = wasFound || wasDeleted || tombstones.length > 0;
-    // A root marker is written with the first change, so only a delete leaves a chunk that is older.
+    // A document's root marker is written with its first change, and only a delete removes it. So if this leaf has a
+    // chunk that is older than every root marker, that chunk has survived a delete of the document.
     const hasMetDelete = all.every(({ path, entry }) => !isRootMarker(path) || entry.time > own[0]!.entry.time);
-    // A device that was offline may deliver its delete long after the chunk was saved.
+    // A saved chunk also has to be older than the delete. A device that was offline may deliver its delete long after
+    // the chunk was saved, and its user has never seen that chunk.
     const wasSavedBefore = ({ entry }: Chunk): boolean =>
       this.#saved.events.has(entry.actor, entry.n) && tombstones.every(({ time }) => time >= entry.time);
     const hasTrash = table.definition.trash !== undefined;
@@ -142,7 +158,10 @@ export class OrphanDocuments implements OrphanFinder {
     };
   }
 
-  /** A row that is hidden may be about to be purged, so its chunks are not saved yet. */
+  /**
+   * Records all events of this leaf as saved, except the chunks of documents whose row is missing. That includes a row
+   * that is only hidden by a trash, because it may be about to be purged.
+   */
   markSaved(): void {
     const { records } = parentsOf(this.#table.hub);
     const events = this.#own.clone();
@@ -155,10 +174,14 @@ export class OrphanDocuments implements OrphanFinder {
     this.hasNews = false;
   }
 
+  /** The item only points to the stored document, so it is of no use once that is gone or has its row again. */
   staysListed(): boolean {
     return false;
   }
 
+  /**
+   * Returns the id of the row that the document at `key` belongs to, or undefined if the schema declares none there.
+   */
   #rowOf(key: string): string | undefined {
     const [row] = rowKeysOf(this.#table.definition, key, false);
     return row?.kind === 'document' && this.#table.canHave(row.id) ? row.id : undefined;
@@ -172,7 +195,11 @@ export class OrphanDocuments implements OrphanFinder {
       .flatMap(([path, entries]) => ofKind(entries, 'live').map((entry) => ({ path, entry })));
   }
 
-  /** A follower tab has no identity, so this reads the stored node records. A leaf may lack those of other leaves. */
+  /**
+   * Whether the actor may belong to a leaf. This leaf may lack the node records of other leaves, so every actor counts
+   * that is not known to be a member's. A follower tab has no identity in memory, so this reads the stored node
+   * records.
+   */
   #mayBeLeaf(actor: Actor): boolean {
     if (!this.#isLeaf.has(actor)) {
       const isOfMember = [...this.#observed!.engine.records(NODES, endOfPrefix(NODES))]

@@ -1,10 +1,16 @@
 /**
- * Finds the orphan files of a leaf (orphans.ts): declared files that it has attached to a row that is gone. A delete
- * misses a file that its device has not received, and one that still waits for its upload. The description stays
- * stored until it is dismissed, so the members keep the contents.
+ * Finds a leaf's orphan files, for orphans.ts. Those are the files that this leaf has attached to a row, as the schema
+ * declares, and whose row is gone. The delete of a row misses a file that the deleting device has not received, and
+ * also one that is still waiting for its upload.
  *
- * An app may store a file before its row. If the leaf lacked the row at that time, only the row's tombstone shows that
- * it was deleted. The leaf may never see that before it is pruned, so it also hands back a file that has no row after a day.
+ * For example, Ann attaches `plan.pdf` to a task while Bob deletes the task. The file's *description*, which is the
+ * record that refers to its contents, survives, and Ann's leaf lists the file as unsaved. The description stays stored
+ * until the app dismisses the item, because members keep the contents only as long as it exists.
+ *
+ * An app may also store a file before its row, so a missing row does not prove a delete. The file's id tells whether
+ * the leaf had the row when it stored the file (../../live/file-origin.ts). If it did not, only the row's tombstone
+ * shows that the row was deleted. But the tombstone may be pruned before this leaf sees it. So the leaf also lists a
+ * file that still has no row after a day.
  */
 import {
   endOfName,
@@ -28,12 +34,12 @@ import { belongingsOf, hasId, ORPHAN_FILE_REASON, type RelationSource } from '..
 import { rowKeysOf } from '../schema/schema.ts';
 import type { Table } from '../reading/table.ts';
 
-/** The work of one turn of the event loop. */
+/** The most records that `search` scans in one turn of the event loop. */
 const TURN_RECORDS = 2_000;
 
 /**
- * How long a file may wait for its row. Less: the file of a form that is still open is listed. More: the user learns
- * later of a file that was lost.
+ * How long a file may wait for its row. With a shorter wait, a file could be listed while the user is still filling in
+ * the form that will insert its row. With a longer one, the user learns later that a file was lost.
  */
 const ROW_WAIT_MS = 24 * 3_600_000;
 
@@ -42,7 +48,7 @@ export class OrphanFiles implements OrphanFinder {
   readonly undecided = new Set<string>();
   readonly #table: Table;
   readonly #records: RelationSource;
-  /** Where the search of the collection's records continues. */
+  /** The path at which the search of the collection's records continues. Undefined if no search is under way. */
   #next: Path | undefined;
 
   constructor(table: Table) {
@@ -82,7 +88,10 @@ export class OrphanFiles implements OrphanFinder {
     return reason === ORPHAN_FILE_REASON && this.#rowOf(key) !== undefined ? key : undefined;
   }
 
-  /** If the key has several files of this leaf, they are handed back one after the other. */
+  /**
+   * Returns one orphan at a time. If this leaf has several concurrent files at the key, the next is listed when the
+   * previous one has been dismissed.
+   */
   find(key: string, wasFound: boolean): Orphan | undefined {
     const { definition, hub } = this.#table;
     this.undecided.delete(key);
@@ -101,37 +110,45 @@ export class OrphanFiles implements OrphanFinder {
     return undefined;
   }
 
-  /** The item has no contents of its own. */
+  /** The item has only the file's description, so it is of no use once the file is deleted or has its row again. */
   staysListed(): boolean {
     return false;
   }
 
+  /**
+   * Returns the id of the row that the file at `key` belongs to, or undefined if the schema declares no files there.
+   */
   #rowOf(key: string): string | undefined {
     const [row] = rowKeysOf(this.#table.definition, key, false);
     return row?.kind === 'files' && this.#table.canHave(row.id) ? row.id : undefined;
   }
 }
 
-/** True if the leaf holds the key of the row, and the row has no `id`. */
+/**
+ * Whether the row is not stored, although this leaf syncs its key. A row is stored as long as it has its field `id`.
+ */
 export function isAbsent({ definition, hub }: Table, id: string): boolean {
   const { records } = parentsOf(hub);
   return records.holds?.(`${definition.name}/${id}`) !== false && !hasId(records, definition, id);
 }
 
-/** True once a write has waited long enough for its row. A leaf that is not in sync may lack a row that the members have. */
+/**
+ * Whether a write has waited long enough for its row. The leaf must also be in sync, because otherwise it may lack a
+ * row that the members have.
+ */
 export const isOverdue = ({ hub }: Table, { time }: Entry): boolean =>
   Date.now() - time / 1_000 >= ROW_WAIT_MS && hub.source.store.status().sync === 'in sync';
 
 const pathOf = (key: string): Path => typed(keyPrefix(key), 'register');
 
-/** True for the register of a key, which is where a description is stored. */
+/** Whether the path is the register of a whole key, which is where the description of a file is stored. */
 const isOfKey = (path: Path): boolean => endOfName(path, 0) === path.length - 1 && typeOf(path) === 'register';
 
 function orphanOf(key: string, { time }: Entry, description: FileDescription): Orphan {
   const { file } = description;
   const path = pathOf(key);
   return {
-    // With the file in place of the actor, two files never share an item.
+    // The name has the file's id where other orphans have an actor, so that two files never share an item.
     name: `${digits(time)}-${file.slice(0, 16)}-${digits(0)}`,
     reason: ORPHAN_FILE_REASON,
     records: () => [{ key, fields: [], type: 'register', element: NO_BYTES, value: encodeValue(description) }],

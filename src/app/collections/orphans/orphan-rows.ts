@@ -1,17 +1,31 @@
 /**
- * Finds the orphan rows of a leaf (orphans.ts): rows whose cascading reference it has written, and whose parent is
- * missing (relations.ts).
+ * Finds a leaf's orphan rows, for orphans.ts. Those are the rows whose cascading reference this leaf has written, and
+ * whose parent is missing (../relations/relations.ts). A cascading reference is a field that names the row's parent,
+ * such as the task of a comment, and that makes the row go when the parent is deleted.
  *
- * A row is removed only if this leaf has inserted it under a parent that is gone. A moved or restored row may hold other
- * users' work, so it stays stored, and only its reference is listed. The children of a stored orphan are not lost while
- * it is there, so they are not listed. Neither is a row that a trash hides.
+ * What happens to such a row depends on how it got under the parent, and on whether the reference was *saved*
+ * (saved-references.ts) before the parent was deleted:
  *
- * A row that was saved before its parent was deleted (saved-references.ts) goes with that parent, and is not listed. That holds only
- * for a new row under a parent without a trash. The others are listed whenever the parent was erased, and are never removed:
+ *     this leaf's write                            listed as unsaved    after the app dismisses it
+ *     an insert that was not saved                 all its values       the row is deleted
+ *     a saved insert, if the parent has no trash   nothing
+ *     a saved insert, if the parent has a trash    all its values       the row stays stored
+ *     a move                                       only the reference   the row stays stored
+ *
+ * A moved row is never deleted, because it may hold other users' work. A saved row under a parent without a trash is
+ * not listed, because it is an ordinary child that the user meant to delete with the parent. But it is listed if the
+ * delete was made earlier, on an offline device whose user never saw the row.
+ *
+ * An ordinary delete does not erase a parent that has a trash. So a saved row can lose such a parent without anybody
+ * having meant that, which is why the third case is listed:
  *
  * 1. Ann inserts a project, and goes offline.
- * 2. Bob moves a task into it, or inserts one. That is saved.
- * 3. Ann undoes her insert. That erases the project, also if it has a trash. Nobody has meant to delete the task.
+ * 2. Bob inserts a task into the project, or moves one there. A member saves that.
+ * 3. Ann undoes her insert. That erases the project, even though its collection has a trash. Nobody meant to delete the
+ *    task, so Bob's leaf lists it.
+ *
+ * A row whose parent is still stored is not listed, even if that parent is an orphan itself, because the row is not
+ * lost while the parent is there. Neither is a row that a trash hides, or one that the undo of a delete has restored.
  */
 import { Clock } from '../../../../crdts/causality/clock.ts';
 import { removalsUnder } from '../../../../crdts/handles/host.ts';
@@ -44,21 +58,28 @@ import { recordsUnder } from './row-records.ts';
 import { SavedReferences } from './saved-references.ts';
 import type { Table } from '../reading/table.ts';
 
-/** The work of one turn of the event loop. */
+/** The most events of this leaf that `search` looks up in one turn of the event loop. */
 const TURN_DOTS = 2_000;
 
 export class OrphanRows implements OrphanFinder {
   readonly #table: Table;
   readonly #refusals: Refusals;
-  /** This leaf's events, as of this turn's `search`. */
+  /** All events of this leaf, as of this turn's `search`. */
   #own = new Clock();
-  /** Those that are still to be searched for references. */
+  /** The events of this leaf that have yet to be searched for references. */
   #unsearched = new Clock();
   readonly #saved: SavedReferences;
-  /** Saved references that are handed back all the same, once their parent is removed. */
+  /**
+   * The *late* references. They were saved, but an offline device had already deleted a row above their parent. They
+   * are listed despite being saved, once their parent is removed. See `#rememberIfLate`.
+   */
   readonly #late: SavedReferences;
+  /** Whether `#late` has events that `markSaved` has yet to store. */
   #isLateUnstored = false;
-  /** By the id of the row: this leaf's references that lead to no row and are not saved. */
+  /**
+   * For each row id, this leaf's references that lead to a missing parent and are not saved. `markSaved` must leave
+   * them out.
+   */
   readonly #unsaved = new Map<string, Entry[]>();
   hasNews = false;
 
@@ -98,7 +119,10 @@ export class OrphanRows implements OrphanFinder {
     return isOrphanReason(reason) && key.startsWith(start) && !id.includes('/') ? id : undefined;
   }
 
-  /** Returns undefined also if a member has refused the write. */
+  /**
+   * Returns the row as an orphan if it must be listed. A reference that a member has refused does not count, because
+   * the refusal has listed it already.
+   */
   find(id: string, wasFound: boolean): Orphan | undefined {
     const table = this.#table;
     const { records } = parentsOf(table.hub);
@@ -114,7 +138,8 @@ export class OrphanRows implements OrphanFinder {
       const isMissing = table.isMissing(reference.column, parent);
       const isInTrash = isMissing && table.isInTrash(reference.column, parent);
       const purger = isInTrash && !isSaved ? this.#purgerOf(reference, parent) : undefined;
-      // The user has purged the row with its parent. It must not be handed back while members erase the rows between them.
+      // This user has purged the row together with its parent, so it is not lost work. Counting it as saved keeps it
+      // from being listed while members erase the rows between the two.
       if (purger === 'self') this.#saved.events.add(entry.actor, entry.n);
       if (!isMissing || (isInTrash && purger !== 'other')) {
         this.hasNews ||= !isSaved;
@@ -133,7 +158,10 @@ export class OrphanRows implements OrphanFinder {
     return orphan;
   }
 
-  /** Returns who has purged the parent, or else a row that it cascades from. Members are then removing the children. */
+  /**
+   * Returns whether this leaf or another replica has purged the parent, or a row that the parent cascades from. Members
+   * are then removing the children of the purged row. Returns undefined if no such row is being purged.
+   */
   #purgerOf(reference: Reference, parentId: string): 'self' | 'other' | undefined {
     for (const map of this.#rowsAbove(reference, parentId)) {
       const flags = ofKind(this.#table.hub.source.entries(map + PURGED_SUFFIX), 'live');
@@ -142,7 +170,7 @@ export class OrphanRows implements OrphanFinder {
     return undefined;
   }
 
-  /** Yields the map of the parent, and then those of the rows that it cascades from. */
+  /** Yields the path of the parent's map, and then those of all rows that the parent cascades from. */
   *#rowsAbove({ parent }: Reference, parentId: string): Generator<Path> {
     const { records } = parentsOf(this.#table.hub);
     const reached = new Map([[mapOf(parent, parentId), { definition: parent, id: parentId }]]);
@@ -156,7 +184,11 @@ export class OrphanRows implements OrphanFinder {
     }
   }
 
-  /** The parent is a stored orphan. When it is dismissed, the tombstone that tells the time of the delete above it is long gone. */
+  /**
+   * Remembers the reference as late if a row above it was deleted before the reference was written. The parent is still
+   * stored, as an orphan, so the row cannot be listed yet. But the times must be compared now: when the parent is
+   * dismissed and removed, the tombstone with the time of that delete will be long gone.
+   */
   #rememberIfLate(reference: Reference, parentId: string, entry: Entry): void {
     if (![...this.#rowsAbove(reference, parentId)].some((map) => this.#wasDeletedBefore(map, entry))) return;
     this.#late.events.add(entry.actor, entry.n);
@@ -164,7 +196,10 @@ export class OrphanRows implements OrphanFinder {
     this.hasNews = true;
   }
 
-  /** A device that was offline may deliver its delete long after the row was saved. Its user has never seen the row. */
+  /**
+   * Whether the row at `map` is deleted, and the delete is older than `entry`. A device that was offline may deliver
+   * its delete long after the child was saved. Its user has never seen that child, and did not mean to delete it.
+   */
   #wasDeletedBefore(map: Path, entry: Entry): boolean {
     const ids = this.#table.hub.source.entries(map + ID_SUFFIX);
     if (!isEntered(entry) || rivals(ids, Date.now()).length > 0) return false;
@@ -175,12 +210,18 @@ export class OrphanRows implements OrphanFinder {
     return rivals(this.#table.hub.source.entries(this.#table.pathOf(id) + ID_SUFFIX), 0);
   }
 
-  /** Whether the row's insert has written `entry`. On a leaf, the events of a batch share their timestamp. */
+  /**
+   * Whether `entry` was written by the row's insert, instead of a later move. On a leaf, all events of a batch have the
+   * same timestamp, so it is enough to compare `entry` with the row's `id`.
+   */
   #isInsert(id: string, entry: Entry): boolean {
     return isEntered(entry) && this.#idsOf(id).every(({ actor, time }) => actor === entry.actor && time === entry.time);
   }
 
-  /** `entry` is the value of the reference. Returns undefined if an undo has restored the row, because that has entered nothing. */
+  /**
+   * Describes the row as an orphan. `entry` is the value of its reference. Returns undefined if an undo has restored
+   * both the row and the reference, because the user has then entered nothing that could be lost.
+   */
   #orphanOf(reference: Reference, id: string, entry: Entry): Orphan | undefined {
     const table = this.#table;
     const map = table.pathOf(id);
@@ -194,6 +235,7 @@ export class OrphanRows implements OrphanFinder {
     return { ...orphan, removal: (host) => prefixes.flatMap((prefix) => removalsUnder(host, prefix)) };
   }
 
+  /** Records all events of this leaf as saved, except the references whose parent is missing already. */
   markSaved(): void {
     const events = this.#own.clone();
     for (const { actor, n } of [...this.#unsaved.values()].flat()) events.remove(actor, n, n);
@@ -204,8 +246,11 @@ export class OrphanRows implements OrphanFinder {
   }
 
   /**
-   * What was handed back stays listed if somebody else has removed the row. So does its note, since they may undo that.
-   * The saved rows of the story above do not stay. A script, such as `spaces move`, may have removed their parent just before them.
+   * A listed item stays if somebody else has removed the row, so that the user does not lose its values. Its receipt
+   * stays too, because the removal may be undone.
+   *
+   * That does not apply to a row that was listed although it was saved (see the header). A script such as
+   * `hearsay spaces move` may have removed its parent just before the row itself, and nothing is lost then.
    */
   staysListed(id: string, { name, reason }: Receipt): boolean {
     const isOfAnyDelete =
@@ -216,7 +261,9 @@ export class OrphanRows implements OrphanFinder {
 
 const hasTrash = ({ parent }: Reference): boolean => parent.trash !== undefined;
 
-/** A follower tab has no identity, so this reads the stored one. */
+/**
+ * Returns the events of all runs of this leaf. A follower tab has no identity in memory, so this reads the stored one.
+ */
 export function ownEventsOf({ engine }: Observed): Clock {
   const node = savedIdentity(engine.store)?.node ?? '';
   const own = new Clock();

@@ -1,14 +1,39 @@
 /**
- * Hands back the orphans of a leaf: its rows whose parent is missing (orphan-rows.ts), and its files and documents whose row is
- * (orphan-files.ts, orphan-documents.ts). With rules, a member that already has the delete refuses them. This covers those that it accepted.
+ * Lists a leaf's orphans as unsaved, so that the app can offer that work to the user again. Read this file first in
+ * this folder. docs/reference/DELETES.md specifies the behaviour that apps see.
  *
- *     orphan ──all writes have a verdict──▶ listed ──the app dismisses it──▶ removed
- *                                             ├──it is edited──▶ listed anew
- *                                             └──the parent returns──▶ no longer listed
+ * A delete removes only what its replica has seen. So a concurrent write survives, but nothing shows it if the row that
+ * it belongs to is gone. Such a write is an *orphan*. There are three kinds, and each has an `OrphanFinder`: rows whose
+ * parent is missing (orphan-rows.ts), and files and documents whose row is missing (orphan-files.ts,
+ * orphan-documents.ts). With write rules, a member that already has the delete refuses such a write. This folder
+ * handles the writes that a member has accepted.
  *
- * Nothing is removed before the app has dismissed it, because the parent may only be late, as in an import. A *note* in
- * the local state tells a dismissed orphan from one that was never listed. All of this is derived from
- * stored state, so any tab can do it, also after a restart.
+ * For example:
+ *
+ * 1. Ann is offline, and inserts the row `comments/c7` with the text "Done?" under `tasks/t1`.
+ * 2. Meanwhile, Bob deletes `tasks/t1`. His delete cascades to the comments that he has, and `c7` is not among them.
+ * 3. Ann connects. A member accepts `c7`, and Ann receives the delete. Every replica now stores `c7`, but hides it.
+ * 4. Ann's leaf finds that its own row has lost its parent. It adds the row, with the text "Done?", to its list of
+ *    refusals, where the app reads it as an item of `refusedActions`.
+ * 5. Ann copies her text, and the app dismisses the item. Her leaf then deletes `c7`.
+ *
+ * So an orphan goes through these states:
+ *
+ *     found ──members have all writes of this leaf──▶ listed ──the app dismisses it──▶ removed
+ *                                                       ├──it is edited──▶ listed anew
+ *                                                       └──the parent returns──▶ no longer listed
+ *
+ * An orphan is never removed before the app has dismissed it, because its parent may only be late, as during an import.
+ * A dismissed orphan is absent from the list, just like one that was never listed. To tell the two apart, the leaf
+ * stores a *receipt* in its local state whenever it lists an orphan. Every step is derived from stored state, so any
+ * tab can take it, also after a restart.
+ *
+ * Orphans are found incrementally. Each changed record yields *suspects*, which are the ids of what it may have
+ * orphaned, and `#examine` looks at each suspect.
+ *
+ * The folder also has other protections against deletes. unsent-moves.ts makes the delete of a row depend on the moves
+ * out of that row. moved-rows.ts and undone-moves.ts rescue a moved row from a purge of the trash. kept-titles.ts
+ * remembers what deleted rows were called.
  */
 import type { Host } from '../../../../crdts/handles/host.ts';
 import type { Path } from '../../../../crdts/encoding/path.ts';
@@ -26,50 +51,71 @@ import type { Source } from '../../live/source.ts';
 import { unrecorded } from '../../live/unrecorded.ts';
 import type { Table } from '../reading/table.ts';
 
-/** The work of one turn of the event loop. */
+/** The most suspects that are examined in one turn of the event loop, so that the app stays responsive. */
 const TURN_SUSPECTS = 200;
 
-/** The interval at which the end of a wait is noticed. */
+/** The polling interval while this class waits for the store, for example until members have all of its writes. */
 const POLL_MS = 250;
 
-/** The interval at which undecided suspects are examined again. It must fit into a short visit. */
+/**
+ * The interval at which the finder's `undecided` suspects are examined again. It must be short enough to elapse during
+ * a brief visit to the app.
+ */
 const UNDECIDED_MS = 5_000;
 
+/** One value of an orphan, in the form in which the list of refusals stores it. */
 export type OrphanRecord = Pick<StoredRefusal, 'key' | 'fields' | 'type' | 'element' | 'value'> &
   Partial<Pick<StoredRefusal, 'slot'>>;
 
+/** Records that an orphan was listed. Its `digest` is a hash of the listed values, which reveals a later edit. */
 export type Receipt = LocalItems['orphan'];
 
 export interface Orphan {
-  /** The start of the ids of its refusals, in the format of `idOf`. It is the same in every tab. */
+  /**
+   * The prefix of the ids of the orphan's records in the list of refusals, in the format of `idOf`
+   * (src/core/cluster/notices.ts). It is the same in every tab, so two tabs do not list an orphan twice.
+   */
   readonly name: string;
+  /** The explanation that the app gets with the item. */
   readonly reason: string;
-  /** Returns what is handed back: at least one record. */
+  /** Returns the values that are listed as unsaved. There is at least one. */
   readonly records: () => OrphanRecord[];
-  /** Absent if the orphan stays stored after it is dismissed. */
+  /** Returns the edits that delete the orphan once it is dismissed. Absent if the orphan must stay stored. */
   readonly removal?: (host: Host<unknown>) => Edit[];
 }
 
-/** Finds one kind of orphan in one collection, and gives each an id. */
+/** Finds one kind of orphan in one collection. The finder chooses the ids, such as a row's id or a file's key. */
 export interface OrphanFinder {
-  /** Begins a search of what is stored, because the changes are not known. */
+  /** Begins a search of the stored records. It is called when the changed records are not known, as at the start. */
   restart(observed: Observed): void;
-  /** Returns the next paths of that search. It is called in each turn, before `find`. */
+  /**
+   * Returns the next paths of that search, if any. It is called in every turn, before `find`, so a finder can also
+   * refresh its state here.
+   */
   search(observed: Observed): Path[];
+  /** Whether the search has more paths to return. */
   readonly isSearching: boolean;
-  /** Returns the ids of what this record may have made an orphan. */
+  /** Returns the ids of everything that a change of the record at `path` may have turned into an orphan. */
   suspectsAt(path: Path): string[];
-  /** Returns undefined for the note of another finder. */
+  /**
+   * Returns the id of the orphan whose receipt has this key and reason, or undefined if it belongs to another finder.
+   */
   idOfReceipt(key: string, reason: string): string | undefined;
-  /** `wasFound`: it was an orphan when it was last examined. */
+  /**
+   * Returns the orphan with this id, or undefined if there is none. `wasFound` says that it was an orphan when it was
+   * last examined. That matters because the evidence of the delete, such as a tombstone, may be gone by now.
+   */
   find(id: string, wasFound: boolean): Orphan | undefined;
-  /** The ids for which `find` may return an orphan later, although no record changes. */
+  /** The ids for which `find` may return an orphan later, even if no record changes. They are examined periodically. */
   readonly undecided?: ReadonlySet<string>;
-  /** Whether an item stays although `find` no longer returns its orphan. */
+  /** Whether the listed item stays although `find` no longer returns its orphan. */
   staysListed(id: string, receipt: Receipt): boolean;
-  /** True while it waits for `markSaved`. */
+  /** True while the finder has seen writes that it has not yet recorded as saved, and so waits for `markSaved`. */
   readonly hasNews?: boolean;
-  /** Called when every suspect has been examined, members have all writes, and this leaf has all of theirs. */
+  /**
+   * Lets the finder record which writes are saved (saved-references.ts). It is called when every suspect has been
+   * examined, members have all writes of this leaf, and this leaf has all of theirs.
+   */
   markSaved?(): void;
 }
 
@@ -79,16 +125,28 @@ export class Orphans {
   readonly #refusals: Refusals;
   readonly #state: LocalState<'orphan'>;
   readonly #cursor: Cursor;
+  /** The ids that have yet to be examined. */
   readonly #suspects = new Set<string>();
-  /** The orphans that wait for the verdicts. */
+  /**
+   * The orphans that are found but not listed yet. They wait until members have all writes of this leaf, because a
+   * member may still refuse the write, which lists it anyway.
+   */
   readonly #waiting = new Set<string>();
-  /** The orphans that have a note, or their items, may have changed. */
+  /** Whether all orphans with a receipt must be examined again, because they or their listed items may have changed. */
   #areReceiptsDue = true;
-  /** The orphans that had a note. A full list of refusals drops notes too. */
+  /**
+   * The orphans that had a receipt in the previous turn. A receipt can disappear, because a full list of refusals drops
+   * receipts too. Its orphan must then be examined again.
+   */
   #withReceipt: string[] = [];
-  /** The orphans whose first note is being stored. A follower tab sees it only once the leader has it. */
+  /**
+   * The orphans whose first receipt is being stored. A follower tab sees the receipt only once the leader tab has it,
+   * and must not list the orphan again meanwhile.
+   */
   readonly #listing = new Set<string>();
-  /** Set while orphans are listed. */
+  /**
+   * Ends the subscription to the list of refusals. That exists only while there are receipts, to notice a dismissal.
+   */
   #unsubscribe: (() => void) | undefined;
   #due: 'soon' | 'later' | undefined;
   #undecidedTimer: Timer | undefined;
@@ -118,13 +176,16 @@ export class Orphans {
     const observed = hostOf(this.#source.store).context?.observed;
     if (this.#source.isClosed || observed === undefined) return;
     try {
+      // While the store is loading or lacks the causes of some records, a parent may only seem to be missing.
       if (this.#source.isSettled && !this.#source.isLoading && !observed.engine.isWidened) return this.#work(observed);
     } catch {
-      // The store has failed, has a corrupt record, or is moving to another tab. It reports that itself.
+      // The store has failed, has a corrupt record, or is moving to another tab. The store reports that itself, so this
+      // class only tries again later.
     }
     this.#schedule('later');
   }
 
+  /** Does one turn: collects new suspects, examines up to `TURN_SUSPECTS` of them, and schedules the next turn. */
   #work(observed: Observed): void {
     const receipts = this.#receipts();
     this.#cursor.pull((paths) => {
@@ -134,7 +195,7 @@ export class Orphans {
     });
     this.#suspect(this.#finder.search(observed));
     for (const id of this.#areReceiptsDue ? receipts.keys() : []) this.#suspects.add(id);
-    // A note may be gone before the refusals report their change.
+    // A receipt may be gone before the list of refusals has reported that change.
     for (const id of this.#withReceipt) if (!receipts.has(id)) this.#suspects.add(id);
     this.#withReceipt = [...receipts.keys()];
     this.#areReceiptsDue = false;
@@ -171,7 +232,7 @@ export class Orphans {
     for (const path of paths) for (const id of this.#finder.suspectsAt(path)) this.#suspects.add(id);
   }
 
-  /** Returns the notes by the id of their orphan. */
+  /** Returns the receipts of this finder's orphans, by the id of the orphan. */
   #receipts(): Map<string, Receipt> {
     const receipts = new Map<string, Receipt>();
     for (const receipt of this.#state.all()) {
@@ -192,6 +253,14 @@ export class Orphans {
     this.#schedule('soon');
   };
 
+  /**
+   * Moves one suspect to its next state (see the header). `mayList` says that members have all writes of this leaf.
+   *
+   * - Without a receipt, an orphan is listed, or waits until it may be.
+   * - With a receipt but no orphan, the item and the receipt are removed, unless the item `staysListed`.
+   * - If the orphan differs from its receipt, it was edited, and is listed anew.
+   * - If it matches its receipt and its item is gone, the app has dismissed it, and it is deleted.
+   */
   #examine(id: string, receipt: Receipt | undefined, mayList: boolean): void {
     const orphan = this.#finder.find(id, receipt !== undefined || this.#waiting.has(id));
     this.#waiting.delete(id);
@@ -221,7 +290,7 @@ export class Orphans {
       this.#listing.delete(id);
       this.#withReceipt.push(id);
     };
-    // The store reports its own failure. The next change then lists the orphan again.
+    // If storing fails, the store reports that itself. The next change then lists the orphan again.
     stored.finally(ended).then(this.#recheckReceipts, () => {});
   }
 
@@ -236,12 +305,12 @@ export class Orphans {
     try {
       unrecorded(this.#source, () => host.write(removal(host))).catch(() => {});
     } catch {
-      // The user may no longer write its key. It stays stored.
+      // The user may have lost the right to write the orphan's key. The orphan then stays stored.
     }
   }
 }
 
-/** An orphan as one refused batch, and its note. */
+/** The records that list an orphan as if it were one refused batch, and the orphan's receipt. */
 type Listing = { readonly refusals: StoredRefusal[]; readonly receipt: Receipt };
 
 function listingOf(orphan: Orphan): Listing {
@@ -255,7 +324,10 @@ function listingOf(orphan: Orphan): Listing {
 
 const forgotten = new FinalizationRegistry<() => void>((stop) => stop());
 
-/** The hub would otherwise keep every collection that was ever used, with its rows. */
+/**
+ * Calls `wake` when the cursor has changes, but holds it only weakly. The hub lives as long as the store, so a strong
+ * reference would keep every collection that was ever used in memory, with its rows.
+ */
 function followWeakly(cursor: Cursor, wake: () => void): void {
   const weak = new WeakRef(wake);
   forgotten.register(

@@ -1,6 +1,9 @@
 /**
- * Reads a row with all that belongs to it: the rows that cascade from it, and the stocks, files and documents of each.
- * moved-rows.ts stores the result. It reads only records, so it needs no code of documents or files.
+ * Reads a row together with everything that a purge would erase with it: the rows that cascade from it, and the stocks,
+ * files and documents of each of those rows. moved-rows.ts stores the result, so that the app can save all of it again.
+ *
+ * The copy has only records, such as a file's description instead of its contents. So this file does not need the code
+ * that handles documents or files.
  */
 import { documentOf } from '../../../../crdts/documents/chunk-path.ts';
 import { endOfPrefix, parsePath, type Path } from '../../../../crdts/encoding/path.ts';
@@ -22,7 +25,9 @@ import { recordsUnder } from './row-records.ts';
 
 export type PartsOf = (definition: Definition) => { readonly table: Table; readonly indexes: Indexes };
 
-/** The rows of one copy. They are read in one turn of the event loop. */
+/**
+ * The most rows in one copy. They are all read in one turn of the event loop, so more would block the app for longer.
+ */
 const ROWS_MAX = 1_000;
 
 const PLAIN = { id: '', slot: '', element: NO_BYTES, isDropped: false } as const;
@@ -33,8 +38,9 @@ interface Row {
 }
 
 /**
- * Rows are added until the copy has `bytesMax`, and then each document with which it stays within `withDocumentsBytesMax`.
- * A child that is in the trash is left out.
+ * Returns a copy of the row `root` and its descendants, without the children that are in the trash. Rows are added
+ * breadth first, until the copy has `bytesMax` bytes or `ROWS_MAX` rows. Then each document is added if the copy stays
+ * within `withDocumentsBytesMax`. If a row or a document does not fit, the copy's `isComplete` is false.
  */
 export function copyOfRow(root: Row, partsOf: PartsOf, bytesMax: number, withDocumentsBytesMax: number): Copy {
   const records: RefusedRecord[] = [];
@@ -45,6 +51,7 @@ export function copyOfRow(root: Row, partsOf: PartsOf, bytesMax: number, withDoc
     for (const record of more) records.push(record);
     bytes += bytesOf(more);
   };
+  // The loop also visits the children that it adds to `rows`.
   for (const [map, row] of rows) {
     if (copied.length === ROWS_MAX || bytes >= bytesMax) break;
     copied.push(row);
@@ -66,7 +73,10 @@ const bytesOf = (records: readonly RefusedRecord[]): number =>
     0,
   );
 
-/** Siblings are in their manual order, because the copy has no positions. */
+/**
+ * Returns the rows that cascade directly from this one, except those in the trash. Siblings are sorted in their manual
+ * order. The copy does not store their positions, so only its sequence preserves that order.
+ */
 function childrenOf({ table: { definition, hub }, id }: Row, partsOf: PartsOf): Row[] {
   const { records } = parentsOf(hub);
   return definition.referrers.filter(isCascading).flatMap(({ child, column }) => {
@@ -82,7 +92,9 @@ function childrenOf({ table: { definition, hub }, id }: Row, partsOf: PartsOf): 
   });
 }
 
-/** Each amount has the form of one addition. */
+/**
+ * Returns the row's stocks that are not empty. Each is copied as one addition of its whole amount, not as its ledger.
+ */
 function stocksOf({ definition, hub }: Table, map: Path): RefusedRecord[] {
   return [...definition.columns.values()].flatMap(({ type, storedName }) => {
     const stock = map + suffixOf(storedName, 'stock');
@@ -93,6 +105,7 @@ function stocksOf({ definition, hub }: Table, map: Path): RefusedRecord[] {
   });
 }
 
+/** Returns the descriptions of the row's files. Of concurrent files at one key, the one that wins comes last. */
 function filesOf({ table: { definition, hub }, id }: Row): RefusedRecord[] {
   return belongingsOf({ name: definition.name, files: definition.files, documents: [] }, id)
     .flatMap((prefix) => [...hub.source.scan(prefix, endOfPrefix(prefix))])
@@ -106,7 +119,7 @@ function filesOf({ table: { definition, hub }, id }: Row): RefusedRecord[] {
     });
 }
 
-/** Returns the chunks and markers of each document that exists. */
+/** Returns the chunks and markers of the row's documents, with one list for each document that exists. */
 function documentsOf({ table: { definition, hub }, id }: Row): RefusedRecord[][] {
   const chunksUnder = (prefix: Path): RefusedRecord[] =>
     [...hub.source.scan(prefix, endOfPrefix(prefix))].flatMap(([path, entries]) => {

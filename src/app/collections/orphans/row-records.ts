@@ -1,4 +1,7 @@
-/** Reads the stored values of a row in the form in which they are handed back. That leaves out its position and its stocks. */
+/**
+ * Reads the stored values of a row in the form in which they are listed as unsaved. orphan-rows.ts lists them, and
+ * row-copy.ts copies them.
+ */
 import { isPresent } from '../../../../crdts/handles/host.ts';
 import { endOfPrefix, parsePath, type Path } from '../../../../crdts/encoding/path.ts';
 import { NO_BYTES } from '../../../../crdts/records/record.ts';
@@ -8,6 +11,11 @@ import { encodeValue, rivals } from '../../../../crdts/types/register.ts';
 import type { Table } from '../reading/table.ts';
 import type { OrphanRecord } from './orphans.ts';
 
+/**
+ * Returns the values under `start`, which is the path of a row's map or of one field. It leaves out the row's position
+ * in a manual order, its mark `~edited`, and its stocks. Of concurrent values in a register, it returns the one that
+ * wins.
+ */
 export function recordsUnder(table: Table, start: Path): OrphanRecord[] {
   const nowMs = Date.now();
   return [...table.hub.source.scan(start, endOfPrefix(start))].flatMap(([path, entries]) => {

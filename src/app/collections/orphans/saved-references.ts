@@ -1,12 +1,18 @@
 /**
- * Remembers on a leaf which of its cascading references were *saved*: a member had the reference, the leaf was in sync, and the
- * parent was there. If such a parent is deleted later, the row goes with it like any other child. That is no lost work, even if
- * the delete has left the row behind, as an older version of the app does. orphan-rows.ts has the exceptions.
+ * Remembers on a leaf which of its cascading references are *saved*. A reference is saved if there was a moment at
+ * which a member had it, the leaf was in sync, and the parent existed.
  *
- * The events are a clock, one for each collection in the local state. Without it, all orphans are handed back.
+ * This tells lost work from an ordinary delete, although both can leave a row without a parent. Suppose that Ann adds a
+ * comment to a task on Monday, and Bob deletes the task on Friday. Bob's delete may leave the comment behind, as that
+ * of an older version of the app does. But the comment was meant to go with its task, so Ann's leaf must not list it as
+ * unsaved. orphan-rows.ts has the exceptions.
  *
- * A second clock has the *late* references: they were saved, but an offline device had already deleted a row above their parent.
- * orphan-documents.ts has such a clock too, for the chunks that refer to a row by their key.
+ * The saved events are a clock (a set of dots), which is stored for each collection in the leaf's local state. If that
+ * clock is lost, no reference counts as saved, and so all orphans are listed. There are three kinds of such clocks:
+ *
+ * - `saved` has the saved references.
+ * - `late` has the references that were saved, but only after an offline device had deleted a row above their parent.
+ * - `chunks` has the saved chunks of documents, which refer to their row by their key (orphan-documents.ts).
  */
 import { Clock } from '../../../../crdts/causality/clock.ts';
 import { LocalState } from '../../../api/store/space/local-state.ts';
@@ -15,7 +21,7 @@ import type { Refusals } from '../../../api/store/space/refusals.ts';
 type Kind = 'saved' | 'late' | 'chunks';
 
 export class SavedReferences {
-  /** As of the last `load` or `add`. */
+  /** The saved events, as of the last `load` or `add`. */
   events = new Clock();
   readonly #state: LocalState<Kind>;
   readonly #key: string;
@@ -25,13 +31,16 @@ export class SavedReferences {
     this.#key = `${collection}/`;
   }
 
-  /** Adds what is stored, which another tab may have extended. Returns false if nothing is. */
+  /**
+   * Adds the stored clock to `events`, because another tab may have extended it. Returns false if no clock is stored.
+   */
   load(): boolean {
     const stored = this.#state.get(this.#key);
     if (stored !== undefined) this.events.addAll(stored.events);
     return stored !== undefined;
   }
 
+  /** Adds the events, and stores the result in the background. */
   add(events: Clock): void {
     this.events.addAll(events);
     // The store reports its own failure.

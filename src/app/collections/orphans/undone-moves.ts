@@ -1,9 +1,21 @@
 /**
- * Lists a move that an undo or redo has made, if a purge has erased its row. Without rules nobody else does: no member refuses
- * it, and a restored value does not count as an edit of a deleted row.
+ * Lists a move as unsaved if an undo or redo has made it, and a purge has erased the moved row. moved-rows.ts explains
+ * that race, and keeps the copy of the row.
  *
- * The leaf stores the item in its local state at the move. Once in sync, it lists the item if the row is gone although its
- * parent is not. So the item also appears if another device erases the row itself within seconds of the move.
+ * An ordinary move is listed in any case, as an edit of a deleted row (src/core/replica/outcomes/lost-edits.ts). But a
+ * value that an undo restores does not count as such an edit, and without write rules no member refuses it. The row
+ * would then disappear silently. For example:
+ *
+ * 1. Ann moves the task `t1` from the project `p2` to `p1`, and a member saves that.
+ * 2. She goes offline and undoes the move, so that she sees `t1` in `p2` again.
+ * 3. Bob deletes `p1` and purges it, which erases `t1` too.
+ * 4. Ann connects, and `t1` is gone although `p2` still exists. So her leaf lists the move to `p2`.
+ *
+ * At the time of such a move, the leaf stores an *item* for it in its local state. When the leaf is next in sync, it
+ * lists the move if the row is gone although its new parent is not. Otherwise it drops the item after some seconds.
+ *
+ * Known limit: the leaf cannot tell why the row is gone. So the move is also listed if another device deliberately
+ * erases the row within seconds of the move.
  */
 import { endOfName, nameAt, type Path } from '../../../../crdts/encoding/path.ts';
 import { digestOf } from '../../../../crdts/encoding/text-hashes.ts';
@@ -20,11 +32,11 @@ import { isAbsent } from './orphan-files.ts';
 
 type Item = LocalItems['undone'];
 
-/** The store has failed, or is moving to another tab. It reports that itself. */
+/** Ignores the error of a store that has failed or is moving to another tab. The store reports that itself. */
 const ignore = (): void => {};
 
 export class UndoneMoves {
-  /** The stored items, by the key of their row. */
+  /** The items of the moves whose outcome is not known yet, by the key of their row. */
   undecided = new Map<string, Item>();
   readonly #table: Table;
   readonly #refusals: Refusals;
@@ -43,10 +55,11 @@ export class UndoneMoves {
       for (const { id } of moves) onMove(id);
       if (moves.length > 0) queueMicrotask(() => void this.#remember(moves).catch(ignore));
     });
-    // An earlier run may have left items.
+    // An earlier run may have left items in the local state.
     queueMicrotask(this.#wake);
   }
 
+  /** Returns the move that a write to `path` makes, if that is a cascading reference of a stored row. */
   #moveAt(path: Path): { id: string; reference: Reference }[] {
     const id = path.startsWith(this.#table.prefix) ? this.#table.idOf(path) : undefined;
     const reference = this.#references.find((each) => suffixOfReference(each) === path.slice(endOfName(path, 0) + 1));
@@ -65,7 +78,10 @@ export class UndoneMoves {
     await this.#state.change([], items);
   }
 
-  /** Lists or removes the items that have a verdict. A move counts as saved once it is `savedMs` old, and the leaf is in sync. */
+  /**
+   * Ends the items whose outcome is known. A move whose row is erased is listed, unless a refusal has listed it
+   * already. Any other move counts as saved once it is `savedMs` old and the leaf is in sync.
+   */
   async decide(savedMs: number): Promise<void> {
     const { definition, hub } = this.#table;
     if (hub.source.isClosed) return;
@@ -80,7 +96,7 @@ export class UndoneMoves {
     const ended = items.filter(
       (item) => listed.has(item.key) || lost.has(item) || (isInSync && Math.abs(Date.now() - item.atMs) >= savedMs),
     );
-    // The id is the same in every tab.
+    // The id depends only on the item, so two tabs do not list the move twice.
     const asListed = (item: Item): StoredRefusal => ({
       ...this.#state.recordOf(item),
       id: `${digits(item.atMs * 1_000)}-${digestOf(item.key)}-${digits(0)}`,
@@ -96,6 +112,7 @@ export class UndoneMoves {
     return lacksRow(refusal) && this.#referenceOf(refusal.fields[0]) !== undefined;
   }
 
+  /** Whether the moved row is gone, although the parent to which it was moved is still stored. */
   #isErased(item: Item): boolean {
     const { definition, hub } = this.#table;
     const parent = this.#referenceOf(item.field)?.parent;
@@ -109,7 +126,7 @@ export class UndoneMoves {
 
   readonly #wake = (): void => void this.decide(Number.POSITIVE_INFINITY).catch(ignore);
 
-  /** A row that this tab erases itself is not lost. */
+  /** Drops the item of a row that this tab erases itself, because the user wants that row gone. */
   readonly #written = (before: ReadonlyMap<Path, unknown>): void => {
     const keys = [...before.keys()].filter((path) => path.endsWith(ID_SUFFIX)).map((path) => nameAt(path, 0));
     const { name } = this.#table.definition;
@@ -118,7 +135,10 @@ export class UndoneMoves {
     if (items.length > 0) queueMicrotask(() => void this.#end(items).catch(ignore));
   };
 
-  /** Listens only while there are items, because a listener makes each write slower. */
+  /**
+   * Starts or stops listening to the store. It listens only while there are items, because a listener slows every
+   * write.
+   */
   #follow(): void {
     const isDue = this.undecided.size > 0;
     if (isDue === (this.#stop !== undefined)) return;

@@ -1,15 +1,19 @@
 /**
- * Finds the moves of a leaf that members have yet to judge. A *move* changes a cascading reference of a row that exists.
+ * Finds the moves of a leaf that no member has validated yet, so that a delete can depend on them. A *move* changes a
+ * cascading reference of an existing row, and so gives the row another parent.
  *
- * Offline, a user moves the tasks out of a project and deletes the emptied project. If a member refuses the moves, the tasks are
- * back in that project, and its delete must not stand. So the delete depends on those moves (`Edit.dependsOn`).
- * The move of a row that the device has since erased does not count, because the user wants that row gone either way.
- * It counts again once an undo brings the row back. The store no longer has that move, so this works only for the last one that
- * this tab has made through `update`.
+ * For example, a user who is offline moves the task `t1` from the project `p1` to `p2`, and then deletes `p1`, which is
+ * now empty. If a member refuses the move, `t1` is back in `p1`, and would be lost with it. So the delete names the
+ * move in `Edit.dependsOn`, and is refused if the move is.
  *
- * Only a row's last move counts: if that is accepted, the row is in none of its earlier parents. The store does not keep
- * those, so they are known only for the moves that this tab has made through `update`. Any other move, such as one from before a
- * restart, may have left any parent. A delete can then be refused without need, and the user repeats it.
+ * Only a row's last move counts, because if that one is accepted, the row is in none of its earlier parents. The delete
+ * depends on that move if the row may have left the deleted parent. The store does not keep earlier parents, so they
+ * are known only for the moves that this tab has made through `update`. Any other move, such as one from before a
+ * restart, may have left any parent. A delete can then be refused needlessly, and the user has to repeat it.
+ *
+ * The move of a row that the device has erased since does not count, because the user wants that row gone either way.
+ * It counts again if an undo brings the row back. The store no longer has the move by then, so this works only for the
+ * last move that this tab has made through `update`.
  */
 import { Clock } from '../../../../crdts/causality/clock.ts';
 import type { Dot } from '../../../../crdts/causality/dot.ts';
@@ -28,16 +32,17 @@ import { parentsOf } from '../relations/parents.ts';
 import { isCascading, parentIdOf, suffixOfReference } from '../relations/relations.ts';
 import type { Table } from '../reading/table.ts';
 
-/** The moves are pruned whenever their number has doubled, from this one on. */
+/** The remembered moves are pruned when there are this many, and then whenever their number has doubled. */
 const PRUNED_FROM = 1_000;
 
 interface Move {
-  /** The parents that the row has left since its last judged move. Null if they are not known. */
+  /** The ids of the parents that the row has left since its last validated move. Null if they are not known. */
   readonly left: readonly string[] | null;
-  /** Undefined for a move that was found in the store. */
+  /** The write that has made the move. Undefined if this tab has only found the move in the store. */
   readonly write: Write | undefined;
 }
 
+/** A move that no member has validated yet. `dots` has the events on which a delete must depend. */
 interface Unjudged extends Pick<Move, 'left'> {
   readonly dots: readonly Dot[];
 }
@@ -48,9 +53,9 @@ export class UnsentMoves {
   readonly #table: Table;
   readonly #references: readonly Reference[];
   readonly #onMove: ((id: string) => void) | undefined;
-  /** By the path of the reference. It may have moves that are judged by now. */
+  /** The last move of each reference, by the reference's path. Some of these moves may have been validated by now. */
   readonly #moves = new Map<Path, Move>();
-  /** The unsent events that were searched for moves. */
+  /** The unsent events that `#search` has already looked at. */
   #searched = new Clock();
   #pruneAt = PRUNED_FROM;
 
@@ -61,7 +66,10 @@ export class UnsentMoves {
     this.#references = table.hub.source.isLeaf ? table.definition.references.filter(isCascading) : [];
   }
 
-  /** Calls `write`, which must write `edits` to the row `id`, and notes the moves among them. */
+  /**
+   * Calls `write`, which must write `edits` to the row `id`, and remembers the moves among those edits. It wraps the
+   * write because it must read the old parent before the write replaces it.
+   */
   around(id: string, edits: readonly Edit[], write: () => Write): Write {
     const pathOf = (reference: Reference): Path => this.#table.pathOf(id) + suffixOfReference(reference);
     const changed = this.#references.filter((each) => edits.some(({ path }) => path === pathOf(each)));
@@ -80,7 +88,10 @@ export class UnsentMoves {
     return written;
   }
 
-  /** A batch that throws writes nothing, so the previous move is the last one again. A batch ends in the turn in which it began. */
+  /**
+   * Remembers a move. If the move is part of a batch that later throws, nothing is written, and the previous move must
+   * become the last one again. A batch is synchronous, so a microtask can check how it has ended.
+   */
   #remember(path: Path, left: Move['left'], write: Write): void {
     const previous = this.#moves.get(path) ?? UNKNOWN;
     this.#moves.set(path, { left, write });
@@ -90,7 +101,10 @@ export class UnsentMoves {
     });
   }
 
-  /** Returns an event of each move that may have taken a row out of a parent for which `isDeleted` is true. */
+  /**
+   * Returns an event of each move that is not validated, and may have taken a row out of a parent for which `isDeleted`
+   * is true. The delete of those parents must depend on these events.
+   */
   outOf(reference: Reference, isDeleted: (parent: string) => boolean): Dot[] {
     if (this.#references.length === 0) return [];
     const unsent = this.#unsent();
@@ -106,7 +120,7 @@ export class UnsentMoves {
     return dots;
   }
 
-  /** Returns an event of each move of the row `id`. */
+  /** Returns an event of each move of the row `id` that is not validated. */
   of(id: string): Dot[] {
     if (this.#moves.size === 0) return [];
     const paths = this.#references.map((reference) => this.#table.pathOf(id) + suffixOfReference(reference));
@@ -119,17 +133,22 @@ export class UnsentMoves {
     return hostOf(this.#table.hub.source.store).context?.observed;
   }
 
+  /** Returns the events of this leaf that no member is known to have. */
   #unsent(): Clock {
     const observed = this.#observed;
     if (observed === undefined) return new Clock();
     const unsent = unsentIn(observed.engine.store) ?? new Clock();
-    // The store does not list the events of the open commit. The undo of a move may be among them.
+    // The stored set of unsent events lacks those of the commit that is still open. The undo of a move may be among
+    // them, so they are added here.
     const first = observed.firstOpenEvent?.();
     const last = first === undefined ? 0 : observed.engine.clock.max(first.actor);
     if (first !== undefined && first.n <= last) unsent.add(first.actor, first.n, last);
     return unsent;
   }
 
+  /**
+   * Finds the moves that this tab has not made through `update`, among the unsent events that are new since last time.
+   */
   #search(unsent: Clock): void {
     const found = this.#observed?.engine.walk(unsent.minus(this.#searched), Number.POSITIVE_INFINITY) ?? [];
     this.#searched = unsent;
@@ -137,7 +156,8 @@ export class UnsentMoves {
     for (const { path, ...dot } of found) {
       const isReference = path.startsWith(this.#table.prefix) && suffixes.includes(path.slice(endOfName(path, 0) + 1));
       if (!isReference || this.#moves.get(path)?.write?.hasMade(dot) === true) continue;
-      // Neither the delete of a moved row nor its undo is another move.
+      // The delete of a moved row and the undo of that delete also write the reference. Neither is a new move, so they
+      // must not replace what is known about this tab's move.
       const isOtherMoveStored = this.#unjudgedAt(path, unsent)?.left === null;
       if (isOtherMoveStored || this.#madeAt(path, unsent) === undefined) this.#moves.set(path, UNKNOWN);
     }
@@ -149,12 +169,15 @@ export class UnsentMoves {
     this.#pruneAt = Math.max(PRUNED_FROM, 2 * this.#moves.size);
   }
 
-  /** Returns the move of a reference that a delete has to depend on. */
+  /** Returns the move of this reference on which a delete has to depend, if there is one. */
   #countingAt(path: Path, unsent: Clock): Unjudged | undefined {
     return this.#unjudgedAt(path, unsent) ?? this.#restoredAt(path, unsent);
   }
 
-  /** Returns the last move of a reference, unless a member has it, or has replaced it with a correction. */
+  /**
+   * Returns the last move of a reference, as the store has it. Returns undefined if the row is erased, if a member has
+   * the move, or if a member has replaced it with a compensating write.
+   */
   #unjudgedAt(path: Path, unsent: Clock): Unjudged | undefined {
     const { source } = this.#table.hub;
     const ids = source.entries(idPathOf(path));
@@ -169,14 +192,14 @@ export class UnsentMoves {
     return moves.length === 0 ? undefined : { left: null, dots: moves.map(({ actor, n }) => ({ actor, n })) };
   }
 
-  /** Returns this tab's last move of a reference if no member has it, even if the row was erased since. */
+  /** Returns this tab's last move of a reference if no member has it yet, even if the row has been erased since. */
   #madeAt(path: Path, unsent: Clock): Unjudged | undefined {
     const { left, write } = this.#moves.get(path) ?? UNKNOWN;
     const dots = write?.currentDots.slice(-1) ?? [];
     return dots.some(({ actor, n }) => unsent.has(actor, n)) ? { left, dots } : undefined;
   }
 
-  /** Returns that move if the device has erased the row and brought it back. */
+  /** Returns the result of `#madeAt` if the device has erased the row, and an undo has brought it back. */
   #restoredAt(path: Path, unsent: Clock): Unjudged | undefined {
     const { source } = this.#table.hub;
     const ids = source.entries(idPathOf(path)).filter(({ kind, actor, n }) => kind === 'live' && unsent.has(actor, n));
@@ -188,8 +211,10 @@ export class UnsentMoves {
 const idPathOf = (field: Path): Path => field.slice(0, endOfName(field, 0) + 1) + ID_SUFFIX;
 
 /**
- * Whether an insert, or the undo of a delete, has written both. On a leaf, the entered values of a batch share their timestamp,
- * and so do the tombstones that an undo writes beside the restored values.
+ * Whether the value `entry` of a reference was written together with the row's `id`, by an insert or by the undo of a
+ * delete. It is then not a move. On a leaf, the values that a user enters in one batch have the same timestamp, and so
+ * do the tombstones that an undo writes. The values that an undo restores have reserved timestamps instead
+ * (crdts/causality/timestamp.ts), so any two of those by one actor count as written together.
  */
 const cameWith = (entry: Entry, id: Entry): boolean =>
   entry.actor === id.actor && (entry.time === id.time || (!isEntered(entry) && !isEntered(id)));
