@@ -1,23 +1,25 @@
 /**
- * A stock is a counter that never falls below zero. Its amount is divided into *shares*, one per *holder*, and a holder
- * takes or gives only from its own. So it needs to ask nobody:
+ * A stock is a counter that never falls below zero. Its amount is divided into *shares*, one per *shareholder*, and a
+ * shareholder takes or gives only from its own. So it needs to ask nobody:
  *
  *     A: add 3, give 1 to B        A's share: 2, B's share: 1
  *     A: take 2 │ B: take 1        both succeed during a partition; nobody can take a fourth
  *
- * The ledger is a set of counters that only grow (stock-path.ts). All that lowers a share is written by its own holder,
- * so a replica that lacks other holders' writes can only underestimate its share. Records may arrive in any order.
+ * The ledger is a set of counters that only grow (stock-path.ts). All that lowers a share is written by its own
+ * shareholder, so a replica that lacks other shareholders' writes can only underestimate its share. Records may arrive
+ * in any order.
  *
- * Two things break that rule: reclaiming the share of a lost holder, and a holder that runs twice or has forgotten its
- * own writes. Its share can then fall below zero. That is an *overdraft*, and the ledger keeps it on record.
+ * Two things break that rule: reclaiming the share of a lost shareholder, and a shareholder that runs twice or has
+ * forgotten its own writes. Its share can then fall below zero. That is an *overdraft*, and the ledger keeps it on
+ * record.
  *
- * A generation can give up the guarantee, and *allow a shortfall*. A take that has already happened then needs no share.
- * The other holders pay the debt, and only a negative sum of all shares is reported.
+ * A generation can give up the guarantee, and *allow a shortfall*. A take that has already happened then needs no
+ * share. The other shareholders pay the debt, and only a negative sum of all shares is reported.
  *
- * A delete closes the open *generation* and leaves the ledger as it is, because a holder that is cut off may still take
- * from it. Opening that generation again restores the exact amount, however often that is done. An addition after a
- * delete begins the next generation, at zero. An addition that has not seen the delete cancels it, unless the insert of
- * a row has sealed that generation (stock-records.ts).
+ * A delete closes the open *generation* and leaves the ledger as it is, because a shareholder that is cut off may still
+ * take from it. Opening that generation again restores the exact amount, however often that is done. An addition after
+ * a delete begins the next generation, at zero. An addition that has not seen the delete cancels it, unless the insert
+ * of a row has sealed that generation (stock-records.ts).
  *
  * Source: Balegas et al., *Extending eventually consistent cloud databases for enforcing numeric invariants* (2015).
  * Generations, reclaiming, overdrafts and shortfalls are our additions.
@@ -52,18 +54,18 @@ interface Generation {
   readonly number: number;
   /** Whether the generation's flag is on. Only open generations count for the amount, and can be taken from. */
   isOpen: boolean;
-  /** The sum of the lines that allow takes without a share. Several holders may have written one. */
+  /** The sum of the lines that allow takes without a share. Several shareholders may have written one. */
   allowances: bigint;
   /** Whether `allowances` is positive. */
   allowsShortfall: boolean;
   /** All additions less all takes, which is also the sum of `balances`. It can be negative. */
   total: bigint;
   /**
-   * By holder: all that has raised its share, less all that has lowered it. A balance is negative if the holder is in debt,
-   * or if a line that raises its share has not arrived. A balance of zero has no entry.
+   * By shareholder: all that has raised its share, less all that has lowered it. A balance is negative if the
+   * shareholder is in debt, or if a line that raises its share has not arrived. A balance of zero has no entry.
    */
   readonly balances: Map<string, bigint>;
-  /** By holder: how much of its debts others have paid. That is included in `balances`. */
+  /** By shareholder: how much of its debts others have paid. That is included in `balances`. */
   readonly paid: Map<string, bigint>;
 }
 
@@ -118,7 +120,7 @@ export class Ledger {
   readonly #lines = new Map<Path, KnownLine>();
   /** Running sums of lines, over all generations. `sumNamesOf` lists the names. */
   readonly #sums = new Map<string, bigint>();
-  /** By holder: the paths of the lines by which others have raised its share. */
+  /** By shareholder: the paths of the lines by which others have raised its share. */
   readonly #gifts = new Map<string, Set<Path>>();
   /** The paths of the lines that allow a shortfall, in any generation. */
   readonly allowancePaths: Path[] = [];
@@ -196,8 +198,8 @@ export class Ledger {
   }
 
   /**
-   * Returns the totals as they would be with these records, and leaves this ledger as it is. The cost does not grow with
-   * the number of holders. Throws `RecordDamaged`.
+   * Returns the totals as they would be with these records, and leaves this ledger as it is. The cost does not grow
+   * with the number of shareholders. Throws `RecordDamaged`.
    */
   totalsWith(records: Iterable<readonly [Path, readonly Entry[]]>): Totals {
     // The copy has the totals of the generations, but not their balances. So only its `Totals` are right.
@@ -279,15 +281,18 @@ export class Ledger {
     return BigInt(amount) - this.#net + overdraft;
   }
 
-  // ---------------------------------------------------------------- holders
+  // ---------------------------------------------------------------- shareholders
 
-  /** The holders that have a share, a debt or a paid debt in an open generation, sorted. */
+  /**
+   * The shareholders that have a share, a debt or a paid debt in an open generation, sorted. The name must not change:
+   * the stock handle in a released bundle of `hearsay/collections` reads it from a store's ledger.
+   */
   get holders(): string[] {
     const shareholders = this.#open.flatMap(({ balances, paid }) => [...balances.keys(), ...paid.keys()]);
     return [...new Set(shareholders)].sort();
   }
 
-  /** If the stock is deleted: the holders that have a share of any of its generations, sorted. Otherwise none. */
+  /** If the stock is deleted: the shareholders that have a share of any of its generations, sorted. Otherwise none. */
   get formerShareholders(): string[] {
     if (this.exists) return [];
     const shareholders = [...this.#generations.values()].flatMap((generation) =>
@@ -296,7 +301,7 @@ export class Ledger {
     return [...new Set(shareholders)].sort();
   }
 
-  /** Returns what this holder may take or give. */
+  /** Returns what this shareholder may take or give. */
   shareOf(shareholder: string): bigint {
     this.#charges ??= this.#computeCharges();
     const charge = this.#charges.get(shareholder) ?? 0n;
@@ -308,11 +313,12 @@ export class Ledger {
   }
 
   /**
-   * Returns the *charges*: by holder, how much of its share it may not use because another open generation is short.
+   * Returns the *charges*: by shareholder, how much of its share it may not use because another open generation is
+   * short.
    *
-   * Suppose that generation 1 has a shortfall of 3, and that A and B each hold 2 in generation 2. The amount is then 1. No
-   * line pays from one generation to another, so every replica charges the holders in the order of their ids: A is
-   * charged 2, and B is charged 1. The shares then add up to the amount.
+   * Suppose that generation 1 has a shortfall of 3, and that A and B each hold 2 in generation 2. The amount is then 1.
+   * No line pays from one generation to another, so every replica charges the shareholders in the order of their ids: A
+   * is charged 2, and B is charged 1. The shares then add up to the amount.
    */
   #computeCharges(): Map<string, bigint> {
     const charges = new Map<string, bigint>();
@@ -329,21 +335,24 @@ export class Ledger {
   }
 
   /**
-   * Returns how far this holder's balances in the open generations are below zero. The debt is real only if the replica
-   * has all causes of the holder's events, because a take may arrive before the gift that allowed it.
+   * Returns how far this shareholder's balances in the open generations are below zero. The debt is real only if the
+   * replica has all causes of the shareholder's events, because a take may arrive before the gift that allowed it.
    */
   debtOf(shareholder: string): bigint {
     return sumOf(this.#open.map((generation) => debtIn(generation, shareholder)));
   }
 
-  /** Returns what this holder can put towards the debts of others. Unlike its share, that is not limited by the amount. */
+  /**
+   * Returns what this shareholder can put towards the debts of others. Unlike its share, that is not limited by the
+   * amount.
+   */
   creditOf(shareholder: string): bigint {
     return sumOf(this.#open.map((generation) => positive(balanceIn(generation, shareholder))));
   }
 
   /**
-   * Returns what this holder has spent beyond its share, and how much of that others have not paid. Generations that allow
-   * a shortfall are left out, because debts are normal there.
+   * Returns what this shareholder has spent beyond its share, and how much of that others have not paid. Generations
+   * that allow a shortfall are left out, because debts are normal there.
    */
   overdraftOf(shareholder: string): { readonly total: bigint; readonly unpaid: bigint } {
     const strict = this.#open.filter(({ allowsShortfall }) => !allowsShortfall);
@@ -352,22 +361,24 @@ export class Ledger {
     return { total: unpaid + paid, unpaid };
   }
 
-  /** Whether this holder has a positive balance in any generation, open or closed. */
+  /** Whether this shareholder has a positive balance in any generation, open or closed. */
   isHeldBy(shareholder: string): boolean {
     return [...this.#generations.values()].some((generation) => balanceIn(generation, shareholder) > 0n);
   }
 
-  /** Returns the holder's balance in one generation, open or closed. It is negative if the holder is in debt. */
+  /**
+   * Returns the shareholder's balance in one generation, open or closed. It is negative if the shareholder is in debt.
+   */
   balanceOf(shareholder: string, generation: number): bigint {
     return this.#generations.get(generation)?.balances.get(shareholder) ?? 0n;
   }
 
-  /** Returns the paths of the lines by which others have raised this holder's share, in path order. */
+  /** Returns the paths of the lines by which others have raised this shareholder's share, in path order. */
   giftsTo(shareholder: string): Path[] {
     return [...(this.#gifts.get(shareholder) ?? [])].sort();
   }
 
-  /** Returns the holders whose shares this holder has reclaimed. Only members do that. */
+  /** Returns the shareholders whose shares this shareholder has reclaimed. Only members do that. */
   reclaimedBy(shareholder: string): string[] {
     const lines = Array.from(this.#lines.values(), ({ line }) => line);
     return lines.flatMap(({ writer, sign, other }) =>
@@ -393,12 +404,12 @@ export class Ledger {
     return this.#sums.get(HAPPENED) ?? 0n;
   }
 
-  /** Returns the sum of all lines that this holder has written, of whatever kind. */
+  /** Returns the sum of all lines that this shareholder has written, of whatever kind. */
   writtenBy(shareholder: string): bigint {
     return this.#sums.get(shareholder) ?? 0n;
   }
 
-  /** Returns the sum of the gifts from one holder to another. Additions to the receiver's share do not count. */
+  /** Returns the sum of the gifts from one shareholder to another. Additions to the receiver's share do not count. */
   givenBy(giver: string, receiver: string): bigint {
     return this.#sums.get(giftsName(giver, receiver)) ?? 0n;
   }
@@ -418,8 +429,8 @@ export class Ledger {
     // Every addition turns the flag on, even if it is on. That is how an addition cancels a concurrent delete.
     const opening = turnOn(openPath(this.#map, generation), 0);
     if (checkedAmount(amount) === 0) return [opening];
-    // An addition for another holder is one line. As an addition and a gift, the two could arrive apart, and the writer
-    // would seem to have a share.
+    // An addition for another shareholder is one line. As an addition and a gift, the two could arrive apart, and the
+    // writer would seem to have a share.
     const other = receiver === writer ? '' : receiver;
     return [opening, this.#edit({ generation, writer, sign: '+', other }, amount)];
   }
@@ -489,7 +500,7 @@ export class Ledger {
     });
   }
 
-  /** Raises a line between two holders, by at most a safe integer. There is no edit if nothing would move. */
+  /** Raises a line between two shareholders, by at most a safe integer. There is no edit if nothing would move. */
   #transfer(line: Line, amount: bigint): Edit[] {
     if (amount <= 0n || line.writer === line.other) return [];
     return [this.#edit(line, Number(least(amount, BigInt(Number.MAX_SAFE_INTEGER))))];
@@ -510,8 +521,8 @@ export class Ledger {
   }
 
   /**
-   * Returns the error for a holder that wants more than its share: `SoldOut` if the whole stock is too small, and otherwise
-   * `ShareTooSmall`. With `isFenced`, the holder may use none of its share.
+   * Returns the error for a shareholder that wants more than its share: `SoldOut` if the whole stock is too small, and
+   * otherwise `ShareTooSmall`. With `isFenced`, the shareholder may use none of its share.
    */
   shortage(shareholder: string, wanted: number, isFenced = false): HearsayError {
     const left = Number(this.amount);
@@ -553,7 +564,9 @@ function sumNamesOf(line: Line): string[] {
   return [EVERYTHING, writer];
 }
 
-/** Applies the growth of one line to its generation. In a line from a holder to itself, the two entries cancel out. */
+/**
+ * Applies the growth of one line to its generation. In a line from a shareholder to itself, the two entries cancel out.
+ */
 function enterGrowth(generation: Generation, line: Line, growth: bigint): void {
   const { balances, paid } = generation;
   const { writer, sign, other } = line;

@@ -1,6 +1,6 @@
 /**
- * Builds and recognises the paths of a stock (stock-ledger.ts). The key or field that holds a stock is a map, so members
- * of earlier releases store and sync it. In the notation of path.ts, with the holders A and B:
+ * Builds and recognises the paths of a stock (stock-ledger.ts). The key or field that holds a stock is a map, so
+ * members of earlier releases store and sync it. In the notation of path.ts, with the shareholders A and B:
  *
  *     text(teapot) m text(~stock:1) f         generation 1 is open. A stock exists while it has an open generation.
  *     text(teapot) m text(~stock:1:A+) c      what A has added
@@ -14,7 +14,7 @@
  *
  * The last two move nothing, so earlier releases compute the same amounts and shares.
  *
- * The counters are the *ledger*. Each only grows, and only the holder that it names first writes it.
+ * The counters are the *ledger*. Each only grows, and only the shareholder that it names first writes it.
  */
 import { fieldPrefix, parsePath, type Path, typed } from '../encoding/path.ts';
 
@@ -41,7 +41,7 @@ export interface Line {
   readonly other: string;
 }
 
-/** Whether this can name a holder: 1 to 32 hexadecimal digits in lower case, such as a node id. */
+/** Whether this can name a shareholder: 1 to 32 hexadecimal digits in lower case, such as a node id. */
 export const isShareholder = (id: unknown): id is string => typeof id === 'string' && /^[0-9a-f]{1,32}$/.test(id);
 
 /** The length of the id of a carrier, which holds an amount while it moves to another space. A node id has 32 digits. */
@@ -84,7 +84,7 @@ export function stockRecordAt(path: Path): StockRecord | null {
 
 export const isLedgerPath = (path: Path): boolean => Boolean(stockRecordAt(path)?.line);
 
-/** Whether the line leaves the amount as it is: it moves a share, or is from a holder to itself. */
+/** Whether the line leaves the amount as it is: it moves a share, or is from a shareholder to itself. */
 export const isTransfer = ({ sign }: Pick<Line, 'sign'>): boolean => sign !== '+' && sign !== '-';
 
 export const isAllowance = ({ writer, sign, other }: Line): boolean => sign === '<' && other === writer;
