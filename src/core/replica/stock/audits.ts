@@ -68,7 +68,7 @@ export class StockAudits {
     const ledger = shares.ledgerOf(map);
     const shareholders = ledger.holders.filter((shareholder) => !awaitsRefund(shares, ledger, shareholder));
     const debtors = shareholders.filter((shareholder) => ledger.debtOf(shareholder) > 0n);
-    // A take may have arrived before the gift that allowed it. The taker then seems to be in debt until the gift arrives.
+    // A take may have arrived before the gift that allowed it. The taker then seems to be in debt meanwhile.
     if (debtors.length > 0 && !this.#hasAllCauses(map)) return 'postponed';
     const listed = shares.core.holders.listed();
     const isStranded = shareholders.some(

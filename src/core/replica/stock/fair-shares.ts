@@ -34,7 +34,7 @@ export interface Division {
   readonly absent: readonly bigint[];
 }
 
-/** Whether a member that stops gives its share away. `stayingCount` is the number of other members that keep running. */
+/** Whether a member that stops gives its share away. `stayingCount` counts the other members that keep running. */
 export const mayHandOver = (memberCount: number, stayingCount: number): boolean =>
   stayingCount > 0 && stayingCount === memberCount - 1;
 

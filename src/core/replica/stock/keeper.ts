@@ -7,8 +7,8 @@
  * such as "what A has given to B". In that line, A is the `writer` and B is the `other`. Throughout this folder, a
  * stock is identified by `map`, the path of the map that stores its ledger.
  *
- * The ledger alone prevents overselling. This folder moves the shares to the replicas that need them, so that a take
- * succeeds when items are left. For example, with the members A, B and C, and a leaf L:
+ * Nothing is sold twice as long as each replica spends only its own share. This folder moves the shares to the replicas
+ * that need them, so that a take succeeds when items are left. For example, with the members A, B and C, and a leaf L:
  *
  *                                                                    A    B    C    L
  *     A adds 30 teapots.                                            30    0    0    0
@@ -242,7 +242,7 @@ export class ShareKeeper {
   }
 
   /**
-   * Returns the edits that give this replica's share to the poorest connected member, and applies none of them. There are
+   * Returns the edits that give this replica's share to the poorest connected member, without applying them. There are
    * no edits if no member can take the share, or if this replica may not write the stock.
    */
   handOver(map: Path): Edit[] {
