@@ -1,23 +1,25 @@
 /**
- * A stock is a counter that never falls below zero. Its amount is divided into *shares*, one per *holder*, and a holder
- * takes or gives only from its own. So it needs to ask nobody:
+ * A stock is a counter that never falls below zero. Its amount is divided into *shares*, one per *shareholder*, and a
+ * shareholder takes or gives only from its own. So it needs to ask nobody:
  *
  *     A: add 3, give 1 to B        A's share: 2, B's share: 1
  *     A: take 2 │ B: take 1        both succeed during a partition; nobody can take a fourth
  *
- * The ledger is a set of counters that only grow (stock-path.ts). All that lowers a share is written by its own holder,
- * so a replica that lacks other holders' writes can only underestimate its share. Records may arrive in any order.
+ * The ledger is a set of counters that only grow (stock-path.ts). All that lowers a share is written by its own
+ * shareholder, so a replica that lacks other shareholders' writes can only underestimate its share. Records may arrive
+ * in any order.
  *
- * Two things break that rule: reclaiming the share of a lost holder, and a holder that runs twice or has forgotten its
- * own writes. Its share can then fall below zero. That is an *overdraft*, and the ledger keeps it on record.
+ * Two things break that rule: reclaiming the share of a lost shareholder, and a shareholder that runs twice or has
+ * forgotten its own writes. Its share can then fall below zero. That is an *overdraft*, and the ledger keeps it on
+ * record.
  *
- * A generation can give up the guarantee, and *allow a shortfall*. A take that has already happened then needs no share.
- * The other holders pay the debt, and only a negative sum of all shares is reported.
+ * A generation can give up the guarantee, and *allow a shortfall*. A take that has already happened then needs no
+ * share. The other shareholders pay the debt, and only a negative sum of all shares is reported.
  *
- * A delete closes the open *generation* and leaves the ledger as it is, because a holder that is cut off may still take
- * from it. Opening that generation again restores the exact amount, however often that is done. An addition after a
- * delete begins the next generation, at zero. An addition that has not seen the delete cancels it, unless the insert of
- * a row has sealed that generation (stock-records.ts).
+ * A delete closes the open *generation* and leaves the ledger as it is, because a shareholder that is cut off may still
+ * take from it. Opening that generation again restores the exact amount, however often that is done. An addition after
+ * a delete begins the next generation, at zero. An addition that has not seen the delete cancels it, unless the insert
+ * of a row has sealed that generation (stock-records.ts).
  *
  * Source: Balegas et al., *Extending eventually consistent cloud databases for enforcing numeric invariants* (2015).
  * Generations, reclaiming, overdrafts and shortfalls are our additions.
@@ -52,18 +54,18 @@ interface Generation {
   readonly number: number;
   /** Whether the generation's flag is on. Only open generations count for the amount, and can be taken from. */
   isOpen: boolean;
-  /** The sum of the lines that allow takes without a share. Several holders may have written one. */
+  /** The sum of the lines that allow takes without a share. Several shareholders may have written one. */
   allowances: bigint;
   /** Whether `allowances` is positive. */
   allowsShortfall: boolean;
   /** All additions less all takes, which is also the sum of `balances`. It can be negative. */
   total: bigint;
   /**
-   * By holder: all that has raised its share, less all that has lowered it. A balance is negative if the holder is in debt,
-   * or if a line that raises its share has not arrived. A balance of zero has no entry.
+   * By shareholder: all that has raised its share, less all that has lowered it. A balance is negative if the
+   * shareholder is in debt, or if a line that raises its share has not arrived. A balance of zero has no entry.
    */
   readonly balances: Map<string, bigint>;
-  /** By holder: how much of its debts others have paid. That is included in `balances`. */
+  /** By shareholder: how much of its debts others have paid. That is included in `balances`. */
   readonly paid: Map<string, bigint>;
 }
 
@@ -92,16 +94,16 @@ function raise(amounts: Map<string, bigint>, name: string, amount: bigint): void
 
 const amountIn = ({ total }: Generation): bigint => positive(total);
 
-const balanceIn = ({ balances }: Generation, holder: string): bigint => balances.get(holder) ?? 0n;
+const balanceIn = ({ balances }: Generation, shareholder: string): bigint => balances.get(shareholder) ?? 0n;
 
-const debtIn = (generation: Generation, holder: string): bigint => positive(-balanceIn(generation, holder));
+const debtIn = (generation: Generation, shareholder: string): bigint => positive(-balanceIn(generation, shareholder));
 
 /**
  * While a debt is unpaid, the other balances add up to more than there is. With the balances 5 and −2, only 3 are left.
  * So a share is limited to the amount of its generation.
  */
-const shareIn = (generation: Generation, holder: string): bigint =>
-  least(positive(balanceIn(generation, holder)), amountIn(generation));
+const shareIn = (generation: Generation, shareholder: string): bigint =>
+  least(positive(balanceIn(generation, shareholder)), amountIn(generation));
 
 /** What can be known about a stock without its shares. See `Ledger.totalsWith`. */
 export type Totals = Pick<Ledger, 'exists' | 'amount' | 'happened' | 'allowsShortfall'>;
@@ -118,7 +120,7 @@ export class Ledger {
   readonly #lines = new Map<Path, KnownLine>();
   /** Running sums of lines, over all generations. `sumNamesOf` lists the names. */
   readonly #sums = new Map<string, bigint>();
-  /** By holder: the paths of the lines by which others have raised its share. */
+  /** By shareholder: the paths of the lines by which others have raised its share. */
   readonly #gifts = new Map<string, Set<Path>>();
   /** The paths of the lines that allow a shortfall, in any generation. */
   readonly allowancePaths: Path[] = [];
@@ -196,8 +198,8 @@ export class Ledger {
   }
 
   /**
-   * Returns the totals as they would be with these records, and leaves this ledger as it is. The cost does not grow with
-   * the number of holders. Throws `RecordDamaged`.
+   * Returns the totals as they would be with these records, and leaves this ledger as it is. The cost does not grow
+   * with the number of shareholders. Throws `RecordDamaged`.
    */
   totalsWith(records: Iterable<readonly [Path, readonly Entry[]]>): Totals {
     // The copy has the totals of the generations, but not their balances. So only its `Totals` are right.
@@ -279,40 +281,44 @@ export class Ledger {
     return BigInt(amount) - this.#net + overdraft;
   }
 
-  // ---------------------------------------------------------------- holders
+  // ---------------------------------------------------------------- shareholders
 
-  /** The holders that have a share, a debt or a paid debt in an open generation, sorted. */
+  /**
+   * The shareholders that have a share, a debt or a paid debt in an open generation, sorted. The name must not change:
+   * the stock handle in a released bundle of `hearsay/collections` reads it from a store's ledger.
+   */
   get holders(): string[] {
-    const holders = this.#open.flatMap(({ balances, paid }) => [...balances.keys(), ...paid.keys()]);
-    return [...new Set(holders)].sort();
+    const shareholders = this.#open.flatMap(({ balances, paid }) => [...balances.keys(), ...paid.keys()]);
+    return [...new Set(shareholders)].sort();
   }
 
-  /** If the stock is deleted: the holders that have a share of any of its generations, sorted. Otherwise none. */
-  get formerHolders(): string[] {
+  /** If the stock is deleted: the shareholders that have a share of any of its generations, sorted. Otherwise none. */
+  get formerShareholders(): string[] {
     if (this.exists) return [];
-    const holders = [...this.#generations.values()].flatMap((generation) =>
-      [...generation.balances.keys()].filter((holder) => shareIn(generation, holder) > 0n),
+    const shareholders = [...this.#generations.values()].flatMap((generation) =>
+      [...generation.balances.keys()].filter((shareholder) => shareIn(generation, shareholder) > 0n),
     );
-    return [...new Set(holders)].sort();
+    return [...new Set(shareholders)].sort();
   }
 
-  /** Returns what this holder may take or give. */
-  shareOf(holder: string): bigint {
+  /** Returns what this shareholder may take or give. */
+  shareOf(shareholder: string): bigint {
     this.#charges ??= this.#computeCharges();
-    const charge = this.#charges.get(holder) ?? 0n;
-    return least(this.#shareBeforeCharge(holder) - charge, this.amount);
+    const charge = this.#charges.get(shareholder) ?? 0n;
+    return least(this.#shareBeforeCharge(shareholder) - charge, this.amount);
   }
 
-  #shareBeforeCharge(holder: string): bigint {
-    return sumOf(this.#open.map((generation) => shareIn(generation, holder)));
+  #shareBeforeCharge(shareholder: string): bigint {
+    return sumOf(this.#open.map((generation) => shareIn(generation, shareholder)));
   }
 
   /**
-   * Returns the *charges*: by holder, how much of its share it may not use because another open generation is short.
+   * Returns the *charges*: by shareholder, how much of its share it may not use because another open generation is
+   * short.
    *
-   * Suppose that generation 1 has a shortfall of 3, and that A and B each hold 2 in generation 2. The amount is then 1. No
-   * line pays from one generation to another, so every replica charges the holders in the order of their ids: A is
-   * charged 2, and B is charged 1. The shares then add up to the amount.
+   * Suppose that generation 1 has a shortfall of 3, and that A and B each hold 2 in generation 2. The amount is then 1.
+   * No line pays from one generation to another, so every replica charges the shareholders in the order of their ids: A
+   * is charged 2, and B is charged 1. The shares then add up to the amount.
    */
   #computeCharges(): Map<string, bigint> {
     const charges = new Map<string, bigint>();
@@ -320,58 +326,63 @@ export class Ledger {
     if (this.amount === 0n) return charges;
     let uncharged = sumOf(this.#open.map(amountIn)) - this.#net;
     if (uncharged === 0n) return charges;
-    for (const holder of this.holders) {
-      const charge = least(uncharged, this.#shareBeforeCharge(holder));
-      raise(charges, holder, charge);
+    for (const shareholder of this.holders) {
+      const charge = least(uncharged, this.#shareBeforeCharge(shareholder));
+      raise(charges, shareholder, charge);
       uncharged -= charge;
     }
     return charges;
   }
 
   /**
-   * Returns how far this holder's balances in the open generations are below zero. The debt is real only if the replica
-   * has all causes of the holder's events, because a take may arrive before the gift that allowed it.
+   * Returns how far this shareholder's balances in the open generations are below zero. The debt is real only if the
+   * replica has all causes of the shareholder's events, because a take may arrive before the gift that allowed it.
    */
-  debtOf(holder: string): bigint {
-    return sumOf(this.#open.map((generation) => debtIn(generation, holder)));
-  }
-
-  /** Returns what this holder can put towards the debts of others. Unlike its share, that is not limited by the amount. */
-  creditOf(holder: string): bigint {
-    return sumOf(this.#open.map((generation) => positive(balanceIn(generation, holder))));
+  debtOf(shareholder: string): bigint {
+    return sumOf(this.#open.map((generation) => debtIn(generation, shareholder)));
   }
 
   /**
-   * Returns what this holder has spent beyond its share, and how much of that others have not paid. Generations that allow
-   * a shortfall are left out, because debts are normal there.
+   * Returns what this shareholder can put towards the debts of others. Unlike its share, that is not limited by the
+   * amount.
    */
-  overdraftOf(holder: string): { readonly total: bigint; readonly unpaid: bigint } {
+  creditOf(shareholder: string): bigint {
+    return sumOf(this.#open.map((generation) => positive(balanceIn(generation, shareholder))));
+  }
+
+  /**
+   * Returns what this shareholder has spent beyond its share, and how much of that others have not paid. Generations
+   * that allow a shortfall are left out, because debts are normal there.
+   */
+  overdraftOf(shareholder: string): { readonly total: bigint; readonly unpaid: bigint } {
     const strict = this.#open.filter(({ allowsShortfall }) => !allowsShortfall);
-    const unpaid = sumOf(strict.map((generation) => debtIn(generation, holder)));
-    const paid = sumOf(strict.map((generation) => generation.paid.get(holder) ?? 0n));
+    const unpaid = sumOf(strict.map((generation) => debtIn(generation, shareholder)));
+    const paid = sumOf(strict.map((generation) => generation.paid.get(shareholder) ?? 0n));
     return { total: unpaid + paid, unpaid };
   }
 
-  /** Whether this holder has a positive balance in any generation, open or closed. */
-  isHeldBy(holder: string): boolean {
-    return [...this.#generations.values()].some((generation) => balanceIn(generation, holder) > 0n);
+  /** Whether this shareholder has a positive balance in any generation, open or closed. */
+  isHeldBy(shareholder: string): boolean {
+    return [...this.#generations.values()].some((generation) => balanceIn(generation, shareholder) > 0n);
   }
 
-  /** Returns the holder's balance in one generation, open or closed. It is negative if the holder is in debt. */
-  balanceOf(holder: string, generation: number): bigint {
-    return this.#generations.get(generation)?.balances.get(holder) ?? 0n;
+  /**
+   * Returns the shareholder's balance in one generation, open or closed. It is negative if the shareholder is in debt.
+   */
+  balanceOf(shareholder: string, generation: number): bigint {
+    return this.#generations.get(generation)?.balances.get(shareholder) ?? 0n;
   }
 
-  /** Returns the paths of the lines by which others have raised this holder's share, in path order. */
-  giftsTo(holder: string): Path[] {
-    return [...(this.#gifts.get(holder) ?? [])].sort();
+  /** Returns the paths of the lines by which others have raised this shareholder's share, in path order. */
+  giftsTo(shareholder: string): Path[] {
+    return [...(this.#gifts.get(shareholder) ?? [])].sort();
   }
 
-  /** Returns the holders whose shares this holder has reclaimed. Only members do that. */
-  reclaimedBy(holder: string): string[] {
+  /** Returns the shareholders whose shares this shareholder has reclaimed. Only members do that. */
+  reclaimedBy(shareholder: string): string[] {
     const lines = Array.from(this.#lines.values(), ({ line }) => line);
     return lines.flatMap(({ writer, sign, other }) =>
-      writer === holder && sign === '<' && other !== holder ? other : [],
+      writer === shareholder && sign === '<' && other !== shareholder ? other : [],
     );
   }
 
@@ -393,12 +404,12 @@ export class Ledger {
     return this.#sums.get(HAPPENED) ?? 0n;
   }
 
-  /** Returns the sum of all lines that this holder has written, of whatever kind. */
-  writtenBy(holder: string): bigint {
-    return this.#sums.get(holder) ?? 0n;
+  /** Returns the sum of all lines that this shareholder has written, of whatever kind. */
+  writtenBy(shareholder: string): bigint {
+    return this.#sums.get(shareholder) ?? 0n;
   }
 
-  /** Returns the sum of the gifts from one holder to another. Additions to the receiver's share do not count. */
+  /** Returns the sum of the gifts from one shareholder to another. Additions to the receiver's share do not count. */
   givenBy(giver: string, receiver: string): bigint {
     return this.#sums.get(giftsName(giver, receiver)) ?? 0n;
   }
@@ -418,8 +429,8 @@ export class Ledger {
     // Every addition turns the flag on, even if it is on. That is how an addition cancels a concurrent delete.
     const opening = turnOn(openPath(this.#map, generation), 0);
     if (checkedAmount(amount) === 0) return [opening];
-    // An addition for another holder is one line. As an addition and a gift, the two could arrive apart, and the writer
-    // would seem to have a share.
+    // An addition for another shareholder is one line. As an addition and a gift, the two could arrive apart, and the
+    // writer would seem to have a share.
     const other = receiver === writer ? '' : receiver;
     return [opening, this.#edit({ generation, writer, sign: '+', other }, amount)];
   }
@@ -489,7 +500,7 @@ export class Ledger {
     });
   }
 
-  /** Raises a line between two holders, by at most a safe integer. There is no edit if nothing would move. */
+  /** Raises a line between two shareholders, by at most a safe integer. There is no edit if nothing would move. */
   #transfer(line: Line, amount: bigint): Edit[] {
     if (amount <= 0n || line.writer === line.other) return [];
     return [this.#edit(line, Number(least(amount, BigInt(Number.MAX_SAFE_INTEGER))))];
@@ -510,21 +521,21 @@ export class Ledger {
   }
 
   /**
-   * Returns the error for a holder that wants more than its share: `SoldOut` if the whole stock is too small, and otherwise
-   * `ShareTooSmall`. With `isFenced`, the holder may use none of its share.
+   * Returns the error for a shareholder that wants more than its share: `SoldOut` if the whole stock is too small, and
+   * otherwise `ShareTooSmall`. With `isFenced`, the shareholder may use none of its share.
    */
-  shortage(holder: string, wanted: number, isFenced = false): HearsayError {
+  shortage(shareholder: string, wanted: number, isFenced = false): HearsayError {
     const left = Number(this.amount);
-    const share = isFenced ? 0 : Number(this.shareOf(holder));
+    const share = isFenced ? 0 : Number(this.shareOf(shareholder));
     const facts = { ...placeOfStock(this.#map), wanted, left, share };
     const start = `Cannot take ${wanted} of ${nameOf(this.#map)}`;
     const state = this.exists ? `has ${left} left` : 'does not exist';
     if (left < wanted) return new HearsayError('SoldOut', `${start}: the stock ${state}.`, facts);
-    const holders = this.holders.filter((each) => each !== holder && this.shareOf(each) > 0n);
+    const shareholders = this.holders.filter((each) => each !== shareholder && this.shareOf(each) > 0n);
     const why = isFenced
       ? 'this replica must catch up with a member before it uses its share.'
       : `this replica's share is ${share}. Other replicas hold the other ${left - share}.`;
-    return new HearsayError('ShareTooSmall', `${start}: ${why}`, { ...facts, holders });
+    return new HearsayError('ShareTooSmall', `${start}: ${why}`, { ...facts, holders: shareholders });
   }
 
   /** Returns the edit that raises the line by `amount`. */
@@ -553,7 +564,9 @@ function sumNamesOf(line: Line): string[] {
   return [EVERYTHING, writer];
 }
 
-/** Applies the growth of one line to its generation. In a line from a holder to itself, the two entries cancel out. */
+/**
+ * Applies the growth of one line to its generation. In a line from a shareholder to itself, the two entries cancel out.
+ */
 function enterGrowth(generation: Generation, line: Line, growth: bigint): void {
   const { balances, paid } = generation;
   const { writer, sign, other } = line;

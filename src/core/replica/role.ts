@@ -54,7 +54,7 @@ export interface RoleParts {
   readonly hash: (bytes: Uint8Array) => Uint8Array;
   readonly links: Links;
   readonly shares: Shares;
-  readonly manager: Pick<ShareManager, 'asks' | 'reviews'>;
+  readonly manager: Pick<ShareManager, 'rpcs' | 'reviews'>;
   readonly tombstones: Tombstones;
   readonly writing: Writing;
   /** Null on a member. */

@@ -74,7 +74,7 @@ export class Writes {
       },
       get stocks() {
         const manager = (node.core as Replica | null)?.stocks;
-        return { holder: manager?.holder ?? node.id, isFenced: (map: Path) => manager?.isFenced(map) === true };
+        return { holder: manager?.shareholder ?? node.id, isFenced: (map: Path) => manager?.isFenced(map) === true };
       },
       entries: (path) => engine.read(path).entries,
       *scan(start, end, reverse) {

@@ -16,7 +16,7 @@ import type { Ledger } from '../../../../crdts/stocks/stock-ledger.ts';
 import { placeOfStock, stockPrefix } from '../../../../crdts/stocks/stock-path.ts';
 import type { ShareManager } from '../../../core/replica/stock/share-manager.ts';
 import { clamped } from '../../../core/replica/stock/shares.ts';
-import type { Need } from '../../../core/replica/stock/wants.ts';
+import type { Need } from '../../../core/replica/stock/escrow-requests.ts';
 import { check, checkWait } from '../../../platform/system/checks.ts';
 import { Waiters } from '../../../platform/system/waiters.ts';
 import { QUORUM_TIMEOUT_MS } from '../../../runtime/node/limits.ts';
@@ -53,7 +53,7 @@ export class LocalStocks implements SpaceStocks {
   }
 
   get holder(): string {
-    return this.manager.holder;
+    return this.manager.shareholder;
   }
 
   /** Like `holder`, but first settles the id, which a leaf's first event could otherwise still change. */
@@ -100,24 +100,24 @@ export class LocalStocks implements SpaceStocks {
 
   async fetch(id: string, needs: readonly Need[], options: FetchOptions): Promise<boolean> {
     const { timeoutMs = QUORUM_TIMEOUT_MS, signal, operationId, sinceMs, isReserving } = options;
-    const { wants } = this.manager;
+    const { requests } = this.manager;
     const isRepeated = (): boolean => operationId !== undefined && this.#parts.isRepeated(operationId);
     signal?.throwIfAborted();
     for (const { map } of needs) this.#parts.checkWritable(map);
     if (isRepeated()) return true;
-    // The manager creates one want per need, and only wants have deadlines. It would keep a caller without needs for ever.
+    // The manager creates one request per need, and only requests have deadlines. A caller without needs would stay for ever.
     if (needs.length === 0) return false;
     this.#node.disk.checkRoom();
     this.writer();
     this.#node.change((replica, at) =>
-      replica.withStocks(at, () => wants.begin(id, needs, { sinceMs, timeoutMs, isReserving }, at)),
+      replica.withStocks(at, () => requests.begin(id, needs, { sinceMs, timeoutMs, isReserving }, at)),
     );
-    await this.until(() => isRepeated() || wants.holdIfReady(id, now()), signal);
+    await this.until(() => isRepeated() || requests.holdIfReady(id, now()), signal);
     return isRepeated();
   }
 
   done(id: string): void {
-    this.#node.run(() => this.manager.wants.end(id));
+    this.#node.run(() => this.manager.requests.end(id));
   }
 
   /** Runs an import or a stocktake while no other connected member runs one (stock-turns.ts). */
@@ -186,7 +186,7 @@ export class LocalStocks implements SpaceStocks {
   get shares(): Need[] {
     const { manager } = this;
     const held = this.#node.state === 'open' ? manager.held() : [];
-    return held.map((map) => ({ map, amount: clamped(manager.ledgerOf(map).shareOf(manager.holder)) }));
+    return held.map((map) => ({ map, amount: clamped(manager.ledgerOf(map).shareOf(manager.shareholder)) }));
   }
 
   /**

@@ -1,17 +1,25 @@
 /**
- * Lets one member take over the shares of a lost holder. Two members that did so at once would each get the whole share,
- * and a holder that is still connected may be spending it. So the member first makes a *claim*:
+ * Lets one member take over the shares of a replica that is lost. This is unsafe without coordination. Two members that
+ * reclaimed at once would each get the whole share, and a shareholder that is still connected somewhere may be spending
+ * it. So the member first makes a *claim* on the shareholder, which works like a lock that all other members must
+ * grant:
  *
- *     `reclaim` to every other member ─▶ `consent` from each ─▶ it has what they had ─▶ granted
+ * 1. It sends `reclaim` to every other member.
+ * 2. Each answers with `consent`. The answer is an objection if that member can reach the shareholder, or has a claim
+ *    on it too. Of two concurrent claims, at least one therefore fails.
+ * 3. It waits until it has all events that those members had when they answered. A later claim therefore sees what an
+ *    earlier one has reclaimed.
  *
- * A member objects if it is linked to the holder, or has a claim on it too. Of two concurrent claims, at least one
- * therefore fails. A later claim sees the lines of an earlier one.
+ * For example, a till with a share of 5 is stolen. A claims the till, B and C consent, and A reclaims 5. If an operator
+ * repeats that on B, then B first receives A's line, and finds nothing left to reclaim.
  *
- * A claim on `TURN`, which is no holder, lets the connected members take turns at writing an amount that they have computed
- * from the ledger. It asks only those, and at its deadline goes on without the ones that are silent.
+ * The same protocol serves as a mutex for imports and stocktakes, which write an amount that they have computed from
+ * the ledger. They claim `TURN`, which is not a real shareholder. Such a claim asks only the connected members, and at
+ * its deadline it goes on without those that have not answered.
  *
- * Only an operator starts a claim, even on a member that has left. That member may return behind a partition, and sell its share.
- * The members that a restore has replaced need no claim (succession.ts).
+ * Shares are never reclaimed automatically, even from a member that has left the cluster. That member may come back
+ * behind a partition and sell its share, so an operator must decide. The exception is the members that a restore has
+ * replaced, which need no claim (succession.ts).
  */
 import { Clock } from '../../../../crdts/causality/clock.ts';
 import type { Edit } from '../../../../crdts/engine/engine.ts';
@@ -22,16 +30,20 @@ import type { Now } from '../../protocol/terms.ts';
 import type { Link } from '../../sync/link.ts';
 import { nodeOf, type Shares } from './shares.ts';
 
+/** The interval at which `advance` is due while there are claims. */
 const POLL_MS = 100;
 
-/** Earlier releases answer a claim on it like any other. */
+/**
+ * The pseudo shareholder that members claim in order to take turns. Earlier releases answer that claim like any other.
+ */
 export const TURN = '0';
 
 interface Claim {
+  /** The number of the claim's `reclaim` messages, which each `consent` repeats. */
   readonly request: number;
-  /** The link on which each member was asked, or true once it has consented. */
+  /** For each member, the link on which it was asked, or true once it has answered. */
   readonly asked: Map<string, Link | true>;
-  /** What those members had. */
+  /** The events that those members had, and this one lacked, when they answered. The claim waits for them. */
   readonly awaited: Clock;
   readonly deadlineMs: number;
   state: 'pending' | 'granted' | HearsayError;
@@ -55,59 +67,77 @@ export class Reclaims {
     return this.isIdle ? Number.POSITIVE_INFINITY : this.#advancedMs + POLL_MS;
   }
 
-  /** Call `end` afterwards, unless this throws `MemberAlive`, `NotPermitted` or `QuorumNotReached`. */
-  begin(holder: string, deadlineMs: number): void {
-    this.check(holder);
-    if (this.#claims.has(holder)) throw contested(holder);
+  /**
+   * Begins a claim. Poll `outcomeOf`, and call `end` afterwards. If this throws `MemberAlive`, `NotPermitted` or
+   * `QuorumNotReached`, no claim was begun.
+   */
+  begin(shareholder: string, deadlineMs: number): void {
+    this.check(shareholder);
+    if (this.#claims.has(shareholder)) throw contested(shareholder);
     const request = ++this.#lastRequest;
-    this.#claims.set(holder, { request, asked: new Map(), awaited: new Clock(), deadlineMs, state: 'pending' });
+    this.#claims.set(shareholder, { request, asked: new Map(), awaited: new Clock(), deadlineMs, state: 'pending' });
   }
 
-  /** Throws if this member knows without asking that it must not reclaim. */
-  check(holder: string): void {
+  /** Throws if this member can tell, without asking the others, that it must not reclaim from the shareholder. */
+  check(shareholder: string): void {
     if (!this.#shares.isResident) throw notResident();
-    if (this.#isReachable(holder)) throw alive(holder);
+    if (this.#isReachable(shareholder)) throw alive(shareholder);
   }
 
-  #isReachable(holder: string): boolean {
+  #isReachable(shareholder: string): boolean {
     const shares = this.#shares;
-    return holder === shares.holder || shares.isLinked(holder) || shares.core.space?.isTrusted(holder) === true;
+    return (
+      shareholder === shares.self || shares.isLinked(shareholder) || shares.core.space?.isTrusted(shareholder) === true
+    );
   }
 
-  has(holder: string): boolean {
-    return this.#claims.has(holder);
+  has(shareholder: string): boolean {
+    return this.#claims.has(shareholder);
   }
 
-  /** Returns whether the claim is granted, or why it has failed. */
-  outcomeOf(holder: string): boolean | HearsayError {
-    const state = this.#claims.get(holder)?.state ?? 'pending';
+  /** Returns true if the claim is granted, false while it is pending, and the error if it has failed. */
+  outcomeOf(shareholder: string): boolean | HearsayError {
+    const state = this.#claims.get(shareholder)?.state ?? 'pending';
     return typeof state === 'string' ? state === 'granted' : state;
   }
 
-  end(holder: string): void {
-    this.#claims.delete(holder);
+  end(shareholder: string): void {
+    this.#claims.delete(shareholder);
   }
 
-  /** Returns the edits that take over the holder's share, under a granted claim. Throws like `check`. */
-  editsFor(map: Path, holder: string): Edit[] {
-    this.check(holder);
-    return this.#shares.ledgerOf(map).reclaim(this.#shares.holder, holder);
+  /**
+   * Returns the edits that take over the shareholder's share. Call it only under a granted claim. Throws like `check`.
+   */
+  editsFor(map: Path, shareholder: string): Edit[] {
+    this.check(shareholder);
+    return this.#shares.ledgerOf(map).reclaim(this.#shares.self, shareholder);
   }
 
   // ---------------------------------------------------------------- messages
 
-  asked(link: Link, { request, holder }: Reclaim): void {
+  /**
+   * Answers another member's `reclaim`. This member advertises its clock first, so that the other knows which events to
+   * wait for.
+   */
+  asked(link: Link, { request, holder: shareholder }: Reclaim): void {
     const { core } = this.#shares;
     const { shard } = core.engine;
-    const isClaiming = typeof this.#claims.get(holder)?.state === 'string';
+    const isClaiming = typeof this.#claims.get(shareholder)?.state === 'string';
     link.advertise(shard, core.batch());
-    this.#shares.send(link, { type: 'consent', shard, request, isReachable: this.#isReachable(holder), isClaiming });
+    this.#shares.send(link, {
+      type: 'consent',
+      shard,
+      request,
+      isReachable: this.#isReachable(shareholder),
+      isClaiming,
+    });
   }
 
+  /** Handles a member's `consent`. */
   answered(link: Link, { request, isReachable, isClaiming }: Consent): void {
-    for (const [holder, claim] of this.#claims) {
+    for (const [shareholder, claim] of this.#claims) {
       if (claim.request !== request || claim.state !== 'pending') continue;
-      if (isReachable || isClaiming) claim.state = isReachable ? alive(holder) : contested(holder);
+      if (isReachable || isClaiming) claim.state = isReachable ? alive(shareholder) : contested(shareholder);
       claim.asked.set(nodeOf(link), true);
       claim.awaited.addAll(link.peer.ahead);
     }
@@ -115,36 +145,37 @@ export class Reclaims {
 
   advance({ monoMs }: Now): void {
     this.#advancedMs = monoMs;
-    for (const [holder, claim] of this.#claims) if (claim.state === 'pending') this.#advance(holder, claim, monoMs);
+    for (const [shareholder, claim] of this.#claims)
+      if (claim.state === 'pending') this.#advance(shareholder, claim, monoMs);
   }
 
-  #advance(holder: string, claim: Claim, nowMs: number): void {
+  #advance(shareholder: string, claim: Claim, nowMs: number): void {
     const shares = this.#shares;
     const { engine, holders, memberLinks, space } = shares.core;
     const { asked, request } = claim;
-    // A member of an earlier release cannot reclaim, and cannot be asked.
+    // A member of a release without stocks does not understand the message. It cannot reclaim either, so it is skipped.
     const earlier = [...memberLinks].filter((link) => link.isReady && !link.info?.keepsStocks).map(nodeOf);
     const isAway = (node: string): boolean => !shares.isLinked(node) && space?.isTrusted(node) !== true;
     const missing = [...holders.listed()]
-      .filter((node) => node !== shares.holder && node !== holder && !(holder === TURN && isAway(node)))
+      .filter((node) => node !== shares.self && node !== shareholder && !(shareholder === TURN && isAway(node)))
       .filter((node) => asked.get(node) !== true && !earlier.includes(node));
     if (missing.length > 0) space?.demand();
     for (const node of missing) {
       const link = shares.linkTo(node);
       if (link === undefined || asked.get(node) === link) continue;
       asked.set(node, link);
-      shares.send(link, { type: 'reclaim', shard: engine.shard, request, holder });
+      shares.send(link, { type: 'reclaim', shard: engine.shard, request, holder: shareholder });
     }
     const isOverdue = nowMs >= claim.deadlineMs;
-    const isAnswered = missing.length === 0 || (holder === TURN && isOverdue);
+    const isAnswered = missing.length === 0 || (shareholder === TURN && isOverdue);
     if (isAnswered && engine.clock.contains(claim.awaited)) claim.state = 'granted';
     else if (isOverdue) {
       const names = missing.map((node) => shares.entryOf(node)?.name ?? node).join(', ') || 'the other members';
       const text =
-        holder === TURN
+        shareholder === TURN
           ? 'Nothing was changed, because this member is still catching up with the others. Retry.'
           : `Nothing was reclaimed, because this member is not in sync with ${names}. Retry, or remove lost members first.`;
-      claim.state = new HearsayError('QuorumNotReached', text, { holder, missing });
+      claim.state = new HearsayError('QuorumNotReached', text, { holder: shareholder, missing });
     }
   }
 }
@@ -152,10 +183,16 @@ export class Reclaims {
 export const notResident = (): HearsayError =>
   new HearsayError('NotPermitted', 'Only a member that holds the data can reclaim shares. Ask one of those.');
 
-const alive = (holder: string): HearsayError =>
-  new HearsayError('MemberAlive', `The holder ${holder} is connected. Takes can get its shares without reclaiming.`, {
-    node: holder,
-  });
+const alive = (shareholder: string): HearsayError =>
+  new HearsayError(
+    'MemberAlive',
+    `The holder ${shareholder} is connected. Takes can get its shares without reclaiming.`,
+    {
+      node: shareholder,
+    },
+  );
 
-const contested = (holder: string): HearsayError =>
-  new HearsayError('QuorumNotReached', `The shares of ${holder} are being reclaimed already. Retry later.`, { holder });
+const contested = (shareholder: string): HearsayError =>
+  new HearsayError('QuorumNotReached', `The shares of ${shareholder} are being reclaimed already. Retry later.`, {
+    holder: shareholder,
+  });
