@@ -46,6 +46,13 @@ test('each entry has an id that is its anchor, a root, a severity, a likelihood 
     });
 });
 
+test('an entry names a seed only in its line `_Reproduce:_`', () => {
+  const narrating = faults.filter(({ text }) =>
+    /\bseeds? \d/.test(text.replace(/^ {2}_Reproduce:_ `.+, seed \d+( or \d+)*\.$/m, '')),
+  );
+  expect(narrating.map(({ id }) => id)).toEqual([]);
+});
+
 test('every id that the code, the tests or the manual name is listed', () => {
   const files = [...PAGES, ...['crdts', 'src', 'bin', 'test'].flatMap((folder) => filesIn(folder, /\.tsx?$/))];
   const unlisted = files.flatMap((path) => {
