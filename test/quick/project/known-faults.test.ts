@@ -95,9 +95,15 @@ test('each fault of ordinary use has a test whose name begins with its id', () =
   expect(pinned).toEqual(expect.arrayContaining(idsOf(ordinary)));
 });
 
-test.each(['README.md', KNOWN_FAULTS, 'docs/start/COMPARISON.md'])('%s gives both counts', (page) => {
-  const [, ...counts] = /can meet \[?(\d+) .*?[Tt]he other (\d+)/.exec(textAt(page)) ?? [];
+test('the list gives both counts, and no other page repeats them', () => {
+  const [, ...counts] = /can meet \[(\d+) .*?The other (\d+)/.exec(textAt(KNOWN_FAULTS)) ?? [];
   expect(counts.map(Number)).toEqual([ordinary.length, bugs.length - ordinary.length]);
+  const count = /can meet \[?\d|\d (of (the|its) )?\[?known faults/;
+  expect(PAGES.filter((page) => count.test(textAt(page)))).toEqual([KNOWN_FAULTS]);
+});
+
+test('most faults of ordinary use lose work, as the README and the comparison say', () => {
+  expect(ordinary.filter(losesWork).length).toBeGreaterThan(ordinary.length / 2);
 });
 
 /** The rows of the table of maturity. */
