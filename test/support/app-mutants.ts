@@ -38,7 +38,7 @@ const TAKE_WITHOUT_SHARE: Patch = [
 export const APP_MUTANTS: readonly AppMutant[] = [
   {
     law: 'Law1',
-    fault: 'a leaf merges its batches although the member judges them',
+    fault: 'a leaf merges its batches although the member validates them',
     options: {},
     seed: 1,
     replay: [26, 27, 28, 29, 30],

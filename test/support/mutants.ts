@@ -294,13 +294,13 @@ export const MUTANTS: readonly Mutant[] = [
       patch(
         'src/core/sync/tombstones/tombstones.ts',
         '      this.#askStable(page);\n      return false;',
-        "      for (const tombstone of page) this.dropIfFree(tombstone, 'vouched');\n      return false;",
+        "      for (const tombstone of page) this.dropIfFree(tombstone, 'confirmed');\n      return false;",
       ),
     ],
   },
   {
     rule: 'leaf-stable',
-    without: 'a member vouches for no delete that it keeps itself',
+    without: 'a member confirms no delete that it keeps itself',
     failure: 'CauseNotShown',
     patches: [
       patch(
@@ -743,7 +743,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     rule: 'down-grounds',
-    without: 'a pause of the judge is silence of nobody, and whoever noticed one judges nobody',
+    without: 'a node that has paused counts the pause as the silence of no peer',
     failure: 'WronglyDown',
     patches: [
       patch('src/core/cluster/detector.ts', '    this.#pausedMs += lateMs;\n', ''),
@@ -908,48 +908,48 @@ export const MUTANTS: readonly Mutant[] = [
     profile: 'prefixes',
   },
   {
-    rule: 'write-off',
-    without: 'only a member that vouches completes the debt',
+    rule: 'discard-confirmed',
+    without: 'only a member that has confirmed completes the unconfirmed writes',
     failure: 'DeliveredWithheld',
     profile: 'rights',
     patches: [
       patch(
         'src/core/replica/outcomes/withholding.ts',
-        'this.#settling === undefined && this.#vouched.has(link.info?.node)',
+        'this.#settling === undefined && this.#confirmedBy.has(link.info?.node)',
         'this.#settling === undefined',
       ),
     ],
   },
   {
-    rule: 'vouch-fresh',
-    without: 'every member answers before one vouches',
+    rule: 'confirm-fresh',
+    without: 'every member answers before one confirms',
     failure: 'DeliveredWithheld',
     profile: 'rights',
     patches: [
-      patch('src/core/replica/leaves/vouching.ts', 'unansweredCount: links.length', 'unansweredCount: 0'),
-      patch('src/core/replica/leaves/vouching.ts', 'poll.unansweredCount--;', ''),
+      patch('src/core/replica/leaves/confirmations.ts', 'unansweredCount: links.length', 'unansweredCount: 0'),
+      patch('src/core/replica/leaves/confirmations.ts', 'poll.unansweredCount--;', ''),
     ],
   },
   {
-    rule: 'vouch-fresh',
-    without: 'a member catches up with the answers before it vouches',
+    rule: 'confirm-fresh',
+    without: 'a member catches up with the answers before it confirms',
     failure: 'DeliveredWithheld',
     profile: 'rights',
-    patches: [patch('src/core/replica/leaves/vouching.ts', 'poll.awaited.addAll(link.peer.ahead);', '')],
+    patches: [patch('src/core/replica/leaves/confirmations.ts', 'poll.awaited.addAll(link.peer.ahead);', '')],
   },
   {
-    rule: 'vouch-fresh',
-    without: 'a member does not vouch for a leaf that has met a node unknown to it',
+    rule: 'confirm-fresh',
+    without: 'a member does not confirm the writes of a leaf that has met a node unknown to it',
     failure: 'DeliveredWithheld',
     profile: 'rights',
-    patches: [patch('src/core/replica/leaves/vouching.ts', 'identity.nodeOf(actor) === null', 'false')],
+    patches: [patch('src/core/replica/leaves/confirmations.ts', 'identity.nodeOf(actor) === null', 'false')],
   },
   {
-    rule: 'vouch-fence',
+    rule: 'confirm-fence',
     without: "a member that is polled closes the leaf's earlier links",
     failure: 'DeliveredWithheld',
     profile: 'rights',
-    patches: [patch('src/core/replica/leaves/vouching.ts', 'request >= FIRST_REQUEST &&', 'false &&')],
+    patches: [patch('src/core/replica/leaves/confirmations.ts', 'request >= FIRST_REQUEST &&', 'false &&')],
   },
   {
     rule: 'narrow-actor',
@@ -1328,7 +1328,7 @@ export const MUTANTS: readonly Mutant[] = [
     patches: [patch('src/core/sync/upload/receive.ts', 'peer.ahead.minus(unsent)', 'peer.ahead')],
   },
   {
-    rule: 'upload-one-judge',
+    rule: 'upload-one-validator',
     without: 'a second member waits for the verdicts of the first',
     failure: 'Miscounted',
     ruled: 'the members of a leaf take turns to refuse a reset, so nobody counts it twice',

@@ -62,7 +62,7 @@ import { Stopping } from './stock/stopping.ts';
 import { TableFetch } from './members/table-fetch.ts';
 import { TrashNotes } from './trash/trash-notes.ts';
 import { DeviceNaming } from './leaves/device-naming.ts';
-import { Vouching } from './leaves/vouching.ts';
+import { Confirmations } from './leaves/confirmations.ts';
 import { Contacts } from './members/contacts.ts';
 import { WallClock } from './checks/wall-clock.ts';
 import { WriterIds } from './leaves/writer-ids.ts';
@@ -97,7 +97,7 @@ export class MemberRole implements RoleHooks {
   readonly #stable: StableTombstones;
   readonly #secondHop: SecondHop;
   readonly #tableFetch: TableFetch;
-  readonly #vouching: Vouching;
+  readonly #confirmations: Confirmations;
   readonly #leafQuorums: LeafQuorums;
   readonly #accounts: Accounts = new Map();
   #monitor: Monitor | undefined;
@@ -154,7 +154,7 @@ export class MemberRole implements RoleHooks {
       (name) => core.count(name),
     );
     this.#tableFetch = new TableFetch(core, () => parts.replica.roster);
-    this.#vouching = new Vouching(core, parts.hangUp);
+    this.#confirmations = new Confirmations(core, parts.hangUp);
     this.#leafQuorums = new LeafQuorums(parts);
     this.writerIds = new WriterIds(core);
     this.leaves = new Leaves(parts);
@@ -246,18 +246,18 @@ export class MemberRole implements RoleHooks {
     const { link, traces } = peer;
     switch (message.type) {
       case 'ask-stable':
-        if (this.#vouching.asked(link, message.dots, now.monoMs, this.recovery.isOpen(now.wallMs))) return;
+        if (this.#confirmations.asked(link, message.dots, now.monoMs, this.recovery.isOpen(now.wallMs))) return;
         return this.#stable.answer(link, message.dots);
       case 'buckets':
         checkIsMember(link);
         return this.#comparison.audits.buckets(link, message.sums, message.isAnswer);
       case 'fetch':
         this.#leafQuorums.fetching(peer, message, now);
-        return this.#vouching.polled(link, message);
+        return this.#confirmations.polled(link, message);
       case 'fetched':
         if (message.request === TABLE_REQUEST) return this.#tableFetch.answered(link);
         if (message.request === INQUIRY_REQUEST) return this.rules.inquiries.answered(link);
-        return this.#vouching.answered(link, message.request);
+        return this.#confirmations.answered(link, message.request);
       case 'holds':
         return this.#leafQuorums.asked(link, message, now);
       case 'linked':

@@ -14,7 +14,7 @@ import { clockOn } from './disk-clocks.ts';
 import { failure } from '../kit/failure.ts';
 import { findingsOn, tombstonesOf, latestExpiry, liveOn } from './disk-records.ts';
 import { checkLists, itemsAt } from './lists.ts';
-import { hasDebt } from './rights.ts';
+import { hasUnconfirmed } from './rights.ts';
 import type { SimulatedNode } from './simulated-node.ts';
 
 /** The virtual time within which a healed cluster must settle. It needs only a few anti-entropy round delays. */
@@ -167,7 +167,7 @@ function isSettled(cluster: Cluster): boolean {
       if (!(isWithLeaf && state === 'syncing' && (cluster.disasters.hasGoneBack || cluster.membership.hasLostMember)))
         return false;
     }
-    if (node.core?.isLettingGo === true || hasDebt(node)) return false;
+    if (node.core?.isLettingGo === true || hasUnconfirmed(node)) return false;
     if (!isMember(node)) continue;
     clock ??= status.clock;
     if (status.clock !== clock) return false;

@@ -87,7 +87,7 @@ class Generator {
       leaves: Array.from({ length: random.between(...leaves) }, () =>
         does.regrant !== undefined || random.chance(0.4) ? null : [random.pick(prefixes)],
       ),
-      // A member can vouch for a leaf only with regard to the members that it has heard of.
+      // A member can confirm a leaf's writes only with regard to the members that it has heard of.
       links: does.regrant === undefined ? random.pick(['mesh', 'mesh', 'line', 'none']) : 'mesh',
       latencyMs,
       jitterMs: random.pick([0, latencyMs, 3 * latencyMs]),

@@ -12,7 +12,7 @@ import { keyRange, SYSTEM } from '../../../crdts/encoding/path.ts';
 import { type Grant, permits, prefixesOf } from '../../core/cluster/grants.ts';
 import { bothOf } from '../../core/cluster/prefixes.ts';
 import { isEvictionPending } from '../../core/replica/leaves/holding.ts';
-import { DEBT, FINAL, WITHHELD, WITHHELD_END } from '../../core/replica/outcomes/withholding.ts';
+import { UNCONFIRMED, FINAL, WITHHELD, WITHHELD_END } from '../../core/replica/outcomes/withholding.ts';
 import { failure } from '../kit/failure.ts';
 import { isPathHeld } from './operations.ts';
 import { type DotId, dotId, type ProcessRun, type SimulatedEvent } from './event.ts';
@@ -21,9 +21,9 @@ import type { Processes } from './processes.ts';
 import type { SimulatedNode } from './simulated-node.ts';
 import { SplitBatches } from './split-batches.ts';
 
-/** Whether a leaf has events that it must still write off. */
-export function hasDebt({ disk }: SimulatedNode): boolean {
-  const stored = disk.get(DEBT);
+/** Whether a leaf has events that it must still discard. */
+export function hasUnconfirmed({ disk }: SimulatedNode): boolean {
+  const stored = disk.get(UNCONFIRMED);
   return stored !== undefined && !Clock.read(new Reader(stored)).isEmpty;
 }
 

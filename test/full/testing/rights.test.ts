@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { withheldIn } from '../../../src/api/store/space/withheld-items.ts';
 import type { Cluster } from '../../../src/testing/core/cluster.ts';
 import { formatFailure, runSchedule, type Schedule, simulate, type Step } from '../../../src/testing/index.ts';
-import { hasDebt } from '../../../src/testing/core/rights.ts';
+import { hasUnconfirmed } from '../../../src/testing/core/rights.ts';
 import { takeStep } from '../../../src/testing/core/run.ts';
 import type { SimulatedNode } from '../../../src/testing/core/simulated-node.ts';
 import { runs, SEED } from '../../support/effort.ts';
@@ -22,7 +22,7 @@ test.each([34, 110, 195, 227])('the checks expect a split batch to be refused or
   expect(report.failures.map(formatFailure).join('\n')).toBe('');
 });
 
-describe('a crash at any commit of a change of rights and its write-off loses nothing', () => {
+describe('a crash at any commit of a change of rights and the discarding of withheld writes loses nothing', () => {
   const [A, B, LEAF] = [0, 1, 2];
   const set = (node: number, at: string, value: number): Step => ({
     do: 'write',
@@ -59,7 +59,7 @@ describe('a crash at any commit of a change of rights and its write-off loses no
     ],
   };
 
-  /** Crashes `victim` when it has closed `commits` batches since the change. Returns false if the write-off ends first. */
+  /** Crashes `victim` when it has closed `commits` batches since the change. Returns false if the discarding ends first. */
   function crashAt(victim: number, commits: number, kept: number, read: string[]): boolean {
     let hasCrashed = false;
     const play = (cluster: Cluster): void => {
@@ -67,7 +67,8 @@ describe('a crash at any commit of a change of rights and its write-off loses no
       SCHEDULE.steps.forEach((step, i) => takeStep(cluster, step, i));
       const last = node.run.batchClosed + commits;
       takeStep(cluster, { do: 'regrant', node: LEAF, write: ['a'], read }, 0);
-      const isOver = (): boolean => !hasDebt(leaf) && [...withheldIn(leaf.disk)].length > 0 && cluster.isQuiescent;
+      const isOver = (): boolean =>
+        !hasUnconfirmed(leaf) && [...withheldIn(leaf.disk)].length > 0 && cluster.isQuiescent;
       while (node.run.batchClosed < last && !isOver()) cluster.runToNext();
       hasCrashed = node.run.batchClosed >= last;
       if (hasCrashed) cluster.disasters.crash(node, kept);
@@ -88,7 +89,7 @@ describe('a crash at any commit of a change of rights and its write-off loses no
   test.each([
     ['the leaf, which may not read', LEAF, []],
     ['the leaf, which may only read', LEAF, ['b']],
-    ['the member that vouches', A, []],
+    ['the member that confirms', A, []],
     ['the other member', B, []],
   ])('%s', { timeout: 60_000 }, (_, victim, read) => {
     let commits = 1;

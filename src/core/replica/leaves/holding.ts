@@ -144,7 +144,7 @@ export class Holding {
       this.#letAllGo();
       this.withholding.withhold(engine.clock, isKept, isNew ? FINAL : UNCHECKED);
       this.#parts.history?.withhold(isKept);
-      if (!isNew) this.withholding.addDebt();
+      if (!isNew) this.withholding.addUnconfirmed();
       this.#wanted = bothOf(this.#wanted, granted);
       this.#leaving = before;
       this.#shrink(bothOf(before, granted));
@@ -187,7 +187,7 @@ export class Holding {
   /** Rolls the clock back, so that members send the keys that `held` adds and the records at the `emptied` paths. */
   #widen(held: Prefixes, emptied?: readonly Path[]): void {
     const { engine, identity } = this.#core;
-    // This also ends a write-off, during which disowned actors count as own.
+    // This also ends the discarding of withheld writes, during which disowned actors count as own.
     this.#reconnect();
     // Finish the pending eviction first, so that stale records are not mistaken for synced ones.
     this.#letAllGo();
@@ -265,7 +265,7 @@ export class Holding {
     if (paths.length === 0) return false;
     this.#parts.history?.withhold(this.#parts.maySend);
     this.#reconnect();
-    this.withholding.addDebt();
+    this.withholding.addUnconfirmed();
     this.#disown();
     this.#widen(this.#core.identity.interests, paths);
     return true;

@@ -1,7 +1,7 @@
 /**
  * Keeps new members from founding several clusters when they start together without a cluster key.
  *
- * ⚑ one-founder: a member that has no cluster and is about to join one *holds* each connection that it accepts. It says hello once
+ * ⚑ one-bootstrap: a member that has no cluster and is about to join one *holds* each connection that it accepts. It says hello once
  * it has a cluster, so the id travels back along the `join` addresses from the one member that joins nobody. A hello that names a
  * cluster is answered at once.
  *

@@ -21,13 +21,13 @@
  *    that it treats them like another node's, and writes under a new actor. Allowed records such as ann/todo keep
  *    syncing.
  * 2. It asks its members to *confirm* that they have every event of this leaf that any member has. A member does so
- *    once it has caught up with all other members since the loss (vouching.ts).
+ *    once it has caught up with all other members since the loss (confirmations.ts).
  * 3. It reconnects, to get that member's current clock. Withheld writes in that clock were delivered after all, so the
  *    leaf stops listing them. The others are withheld for good.
  * 4. It treats the old actors as its own again, and sends on that link alone, until the member's clock has all the
  *    unconfirmed writes. That discards a7. The actors are then disowned for good.
  *
- * ⚑ write-off: the leaf discards events only on a member that has confirmed. No member confirms while another is down.
+ * ⚑ discard-confirmed: the leaf discards events only on a member that has confirmed. No member confirms while another is down.
  * During a recovery window after a restore, a member also does not confirm while it lacks one of the leaf's events that
  * had been saved, because another device may still return it.
  */
@@ -60,7 +60,7 @@ export const WITHHELD_END = 'h\0\0x';
  */
 export const LAST_WITHHELD = 'h\0\0x';
 /** Its value is two clocks: the unconfirmed writes, and those of them that had been saved before the loss. */
-export const DEBT = 'h\0\0d';
+export const UNCONFIRMED = 'h\0\0d';
 
 /** The write was not compared with any member's clock yet. Most writes in this state were in fact sent long ago. */
 export const UNCHECKED = 0;
@@ -85,11 +85,11 @@ export class Withholding {
   readonly #history: History | null;
   readonly #reconnect: () => void;
   /** The unconfirmed writes: the leaf's events up to its last loss of a permission. It is empty again after step 4. */
-  #debt: Clock;
+  #unconfirmed: Clock;
   /** The unconfirmed writes that members had saved before the loss. Other devices may therefore have them. */
   readonly #saved: Clock;
   /** The ids of the members that have confirmed since the last loss of a permission. */
-  readonly #vouched = new Set<string | undefined>();
+  readonly #confirmedBy = new Set<string | undefined>();
   /** The link on which the leaf is discarding its withheld events (step 4), if any. */
   #settling: Link | undefined;
   #askMs = 0;
@@ -98,15 +98,15 @@ export class Withholding {
     this.#core = core;
     this.#history = history;
     this.#reconnect = reconnect;
-    const stored = core.engine.store.get(DEBT);
+    const stored = core.engine.store.get(UNCONFIRMED);
     const reader = stored && new Reader(stored);
-    this.#debt = reader ? Clock.read(reader) : new Clock();
-    this.#saved = reader?.done === false ? Clock.read(reader) : this.#debt.clone();
+    this.#unconfirmed = reader ? Clock.read(reader) : new Clock();
+    this.#saved = reader?.done === false ? Clock.read(reader) : this.#unconfirmed.clone();
   }
 
   /** Returns those of `dots` that belong to an actor that the leaf still owns, or to the unconfirmed writes. */
   #ownAmong(dots: Clock): Clock {
-    const own = dots.intersect(this.#debt);
+    const own = dots.intersect(this.#unconfirmed);
     dots.forEach((actor, from, to) => this.#core.identity.isOwn(actor) && own.add(actor, from, to));
     return own;
   }
@@ -126,16 +126,16 @@ export class Withholding {
   }
 
   /** Step 1: adds the leaf's events so far to the unconfirmed writes. The caller must then disown their actors. */
-  addDebt(): void {
+  addUnconfirmed(): void {
     const { engine } = this.#core;
     const writer = new Writer();
-    const added = this.#ownAmong(engine.clock).minus(this.#debt);
-    this.#debt.addAll(added);
+    const added = this.#ownAmong(engine.clock).minus(this.#unconfirmed);
+    this.#unconfirmed.addAll(added);
     this.#saved.addAll(added.minus(this.#history?.confirmed.pending ?? new Clock()));
-    this.#debt.write(writer);
+    this.#unconfirmed.write(writer);
     this.#saved.write(writer);
-    engine.store.put(DEBT, writer.finish());
-    this.#vouched.clear();
+    engine.store.put(UNCONFIRMED, writer.finish());
+    this.#confirmedBy.clear();
   }
 
   /**
@@ -173,7 +173,7 @@ export class Withholding {
    * unconfirmed writes as another writer's, and the rounds of a link never return to such dots.
    */
   isSendPostponed(link: Link): boolean {
-    return this.#settling === undefined ? this.#vouched.has(link.info?.node) : link !== this.#settling;
+    return this.#settling === undefined ? this.#confirmedBy.has(link.info?.node) : link !== this.#settling;
   }
 
   /**
@@ -182,21 +182,21 @@ export class Withholding {
    */
   advance(link: Link, nowMs: number): void {
     const { engine, identity } = this.#core;
-    const debt = this.#debt;
-    if (debt.isEmpty) return;
+    const unconfirmed = this.#unconfirmed;
+    if (unconfirmed.isEmpty) return;
     if (link === this.#settling) {
-      if ([...link.peer.behind.intersect(debt).actors()].some((actor) => identity.isOwn(actor))) return;
-      debt.clear();
+      if ([...link.peer.behind.intersect(unconfirmed).actors()].some((actor) => identity.isOwn(actor))) return;
+      unconfirmed.clear();
       this.#saved.clear();
-      engine.store.delete(DEBT);
-      this.#vouched.clear();
+      engine.store.delete(UNCONFIRMED);
+      this.#confirmedBy.clear();
       this.closed(link);
-    } else if (this.#settling === undefined && this.#vouched.has(link.info?.node)) {
+    } else if (this.#settling === undefined && this.#confirmedBy.has(link.info?.node)) {
       this.check(link, FINAL);
       this.#settling = link;
-      identity.reclaimed = debt;
-      engine.complete(debt);
-      this.giveUp(debt.intersect(link.peer.behind));
+      identity.reclaimed = unconfirmed;
+      engine.complete(unconfirmed);
+      this.giveUp(unconfirmed.intersect(link.peer.behind));
     } else if (nowMs >= this.#askMs) {
       const dots = this.#nodeRecord();
       if (!link.peer.hasAll(dots)) return;
@@ -223,8 +223,9 @@ export class Withholding {
    * reconnects (step 3).
    */
   stable(link: Link, dots: Clock): void {
-    if (this.#debt.isEmpty || this.#vouched.has(link.info?.node) || !dots.contains(this.#nodeRecord())) return;
-    this.#vouched.add(link.info?.node);
+    if (this.#unconfirmed.isEmpty || this.#confirmedBy.has(link.info?.node) || !dots.contains(this.#nodeRecord()))
+      return;
+    this.#confirmedBy.add(link.info?.node);
     this.#reconnect();
   }
 

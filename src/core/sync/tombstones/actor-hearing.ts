@@ -86,7 +86,7 @@ export class ActorHearing implements Hearing {
   dropped({ actor: by, n, body }: Entry, evidence: Evidence): void {
     const key = formatDot(by, n);
     const heard = this.#waiting.get(key)?.actors;
-    if (evidence !== 'vouched' && heard !== undefined)
+    if (evidence !== 'confirmed' && heard !== undefined)
       for (const { actor } of readMark(body))
         if (actor !== this.#core.engine.actor && !heard.has(actor))
           this.#core.count('ghost: ended actor heard of all members');

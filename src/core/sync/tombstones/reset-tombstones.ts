@@ -61,7 +61,7 @@ export type MayWrite =
 /** The evidence used to decide whether the actors of a reset tombstone were heard. */
 export type Evidence =
   /** A member has dropped the tombstone and the local clock contains that member's clock, so all actors were heard. */
-  | 'vouched'
+  | 'confirmed'
   /** What this replica has heard. Starts tracking the tombstone if it is untracked and a slot is free. */
   | 'heard'
   /** Like 'heard', but does not start tracking. */
@@ -100,17 +100,17 @@ export class ResetTombstones {
   /** Set by a member's role. */
   hearing: Hearing | null = null;
   readonly #core: Core;
-  readonly #dropVouched: (marks: readonly Dot[]) => void;
+  readonly #dropConfirmed: (marks: readonly Dot[]) => void;
   /** The names of a row's live chains: by actor for a large counter, otherwise all under null. */
   readonly #chains = new WeakMap<StoredRecord, Map<Actor | null, Set<string>>>();
   readonly #claims = new Map<Link, Claim[]>();
 
   /**
-   * `dropVouched` is called when a member has dropped tombstones and the local clock contains that member's clock.
+   * `dropConfirmed` is called when a member has dropped tombstones and the local clock contains that member's clock.
    */
-  constructor(core: Core, dropVouched: (marks: readonly Dot[]) => void) {
+  constructor(core: Core, dropConfirmed: (marks: readonly Dot[]) => void) {
     this.#core = core;
-    this.#dropVouched = dropVouched;
+    this.#dropConfirmed = dropConfirmed;
   }
 
   closed(link: Link): void {
@@ -133,7 +133,7 @@ export class ResetTombstones {
     for (const { actor, begin } of chains) {
       if (this.#holdsChain(row, actor, begin)) yield { for: 'chain', actor };
     }
-    if (evidence === 'vouched') return;
+    if (evidence === 'confirmed') return;
     if (this.hearing === null) yield { for: 'word' };
     else yield* this.hearing.waits(mark, chains, evidence);
   }
@@ -184,7 +184,7 @@ export class ResetTombstones {
 
   #apply(claim: Claim, node: string): void {
     this.hearing?.noteHeard(claim, node);
-    if (claim.dropped.size > 0) this.#dropVouched([...claim.dropped.values()]);
+    if (claim.dropped.size > 0) this.#dropConfirmed([...claim.dropped.values()]);
   }
 
   /** Handles a member's report that it has dropped these reset tombstones. */

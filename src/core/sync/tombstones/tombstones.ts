@@ -109,7 +109,7 @@ export class Tombstones {
 
   constructor(core: Core) {
     this.#core = core;
-    this.marks = new ResetTombstones(core, (marks) => this.#dropVouched(marks));
+    this.marks = new ResetTombstones(core, (marks) => this.#dropConfirmed(marks));
   }
 
   closed(link: Link): void {
@@ -189,7 +189,7 @@ export class Tombstones {
     if (found === null) return [];
     const waits: Wait[] = collector?.waitsOf(tombstone, others) ?? [{ for: 'word' }];
     const end = waits.length + WAITS_MAX;
-    for (const wait of this.waits(found, collector ? 'looked at' : 'vouched')) if (waits.push(wait) === end) break;
+    for (const wait of this.waits(found, collector ? 'looked at' : 'confirmed')) if (waits.push(wait) === end) break;
     return waits;
   }
 
@@ -245,10 +245,10 @@ export class Tombstones {
   }
 
   /** A member has dropped these reset tombstones, and the local clock contains that member's clock at the time. */
-  #dropVouched(marks: readonly Dot[]): void {
+  #dropConfirmed(marks: readonly Dot[]): void {
     const others = this.#core.role === 'leaf' ? [] : this.others();
     const known = marks.filter((mark) => isKnownTo(others, mark));
-    this.#dropping(known, () => this.#dropAll(known, 'vouched'));
+    this.#dropping(known, () => this.#dropAll(known, 'confirmed'));
   }
 
   /** Yields the reasons to keep a tombstone that every member has. It may be dropped if there are none. */

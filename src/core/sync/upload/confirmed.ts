@@ -16,7 +16,7 @@
  *     s b <dot> → entry       a kept entry, with its path and the pending event that replaced it
  *     s c       → state       the first pending event, the end of the leaf's events, and whether the state is exact
  *
- * ⚑ confirmed-verdict: an event stays pending until no notice of its refusal can come any more. An acknowledgement is
+ * ⚑ confirmed-result: an event stays pending until no notice of its refusal can come any more. An acknowledgement is
  * not enough, because members acknowledge refused writes too. The leaf would return a refused value as an accepted one.
  *
  * ⚑ confirmed-current: if a member reports that a kept entry was overwritten or deleted, it is dropped here too.
@@ -175,7 +175,7 @@ export class ConfirmedState {
   // ---------------------------------------------------------------- dropping
 
   /**
-   * ⚑ confirmed-verdict: `undecided` has the events whose outcome is not known yet. The leaf's events before the first
+   * ⚑ confirmed-result: `undecided` has the events whose outcome is not known yet. The leaf's events before the first
    * of those stop being pending, and the entries that they replaced are dropped. Returns the events that stopped being
    * pending.
    */

@@ -208,7 +208,7 @@ describe('a leaf that loses a right', () => {
     expect(scene.withheld).toMatchObject([1, 2, 3].map((value) => ({ key: 'b', value, isDelete: true })));
   });
 
-  it('⚑ write-off: completes nothing while a member that may have its writes is out of reach', () => {
+  it('⚑ discard-confirmed: completes nothing while a member that may have its writes is out of reach', () => {
     const scene = withUnsent(2);
     const [first, second] = scene.members as [WireNode, WireNode];
     scene.cut(first, second);

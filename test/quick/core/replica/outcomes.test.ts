@@ -61,7 +61,7 @@ class Story extends World {
     this.cut(link);
   }
 
-  /** A write-off takes several connections. */
+  /** Discarding withheld writes takes several connections. */
   meetOften(member: WireNode): void {
     for (let turn = 0; turn < 4; turn++) this.meet(member);
   }
@@ -198,7 +198,7 @@ describe('a quorum', () => {
     expect(late.map((end) => end())).toEqual(expected);
   });
 
-  test('does not confirm a withheld write while a member that is down delays the write-off', () => {
+  test('does not confirm a withheld write while a member that is down delays discarding it', () => {
     const story = new Story();
     story.cut(story.between);
     const dots = clockOf(story.write(set('a/1', 'new')));

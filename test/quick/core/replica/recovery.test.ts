@@ -70,7 +70,7 @@ describe('a device returns its confirmed state', () => {
     expect(ann.refused).toEqual(['title', 'locked']);
   });
 
-  test('[confirmed-verdict] but not a value that was refused just before the loss', () => {
+  test('[confirmed-result] but not a value that was refused just before the loss', () => {
     const cluster = new LostCluster();
     const ann = cluster.device('ann');
     cluster.backUp();
@@ -518,7 +518,7 @@ test('in random stories, a restore ends like a restart', () => {
     expect(play(seed, false), `seed ${seed}`).toEqual(play(seed, true));
 });
 
-describe('[write-off] a device that had lost a right, and has it again after a restore', () => {
+describe('[discard-confirmed] a device that had lost a right, and has it again after a restore', () => {
   test.each([
     ['cat', 'ann'],
     ['ann', 'cat'],
@@ -551,7 +551,7 @@ describe('[write-off] a device that had lost a right, and has it again after a r
   });
 });
 
-test('[write-off] in a window, a device that loses a right with unsent writes is in sync without waiting', () => {
+test('[discard-confirmed] in a window, a device that loses a right with unsent writes is in sync without waiting', () => {
   const cluster = new LostCluster();
   const cat = cluster.device('cat');
   cat.data.register('team/saved').set(1);

@@ -12,7 +12,7 @@ import { NO_BYTES } from '../../../../../crdts/records/record.ts';
 import type { Core, Now } from '../../../sync/core.ts';
 import type { Link } from '../../../sync/link.ts';
 
-/** Above the ids of reads, and below those of replica/leaves/vouching.ts. */
+/** Above the ids of reads, and below those of replica/leaves/confirmations.ts. */
 export const INQUIRY_REQUEST = 2 ** 47;
 
 export class Inquiries {

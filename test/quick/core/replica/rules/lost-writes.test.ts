@@ -275,7 +275,7 @@ test('the wait ends although the leaf has lost the right to one of its own write
   team.act('bob', (data) => data.register('bob/a').set('withheld'));
   team.writable = ['ann/'];
   team.restart('bob');
-  // The leaf hangs up when it withholds the write, and again before its write-off.
+  // The leaf hangs up when it withholds the write, and again before it discards it.
   const redial = (): void => {
     for (let turn = 0; turn < 3; turn++) if (team.leaves.bob.links.size === 0) team.connect('bob');
   };

@@ -1,17 +1,17 @@
 /**
- * On a member: decides when to *vouch* for a leaf that has lost a right (withholding.ts). To vouch is to promise that
- * no member has, or will get from an earlier link, an event of that leaf that is missing here.
+ * On a member: decides when to *confirm* the writes of a leaf that has lost a right (withholding.ts). A confirmation is
+ * the promise that no member has, or will get from an earlier link, an event of that leaf that is missing here.
  *
  * The leaf rewrites its node record after closing its links, and repeats `ask-stable` about that record:
  *
  *     every member has the record ─▶ each is sent a `fetch` for it ─▶ each closes the leaf's earlier links, and answers
  *                                 ─▶ the clocks of all answers are contained here ─▶ `stable`
  *
- * ⚑ vouch-fresh: only a clock that comes with an answer counts. A member that has acknowledged the record may
+ * ⚑ confirm-fresh: only a clock that comes with an answer counts. A member that has acknowledged the record may
  * since have got an earlier write, and not have advertised it yet.
- * ⚑ vouch-fence: a member closes the leaf's earlier links before it answers, because writes may still be in flight on
+ * ⚑ confirm-fence: a member closes the leaf's earlier links before it answers, because writes may still be in flight on
  * them, or held for the write rules. So the first member to get a write got it before answering.
- * ⚑ write-off: while a recovery window is open, another device may still return saved events of that leaf. The write-off
+ * ⚑ discard-confirmed: while a recovery window is open, another device may still return saved events of that leaf. Discarding them
  * would make members drop them. So the leaf also lists those in `ask-stable`, and a member that lacks one waits for the window to close.
  *
  * Catching up may reveal more members. The poll starts again if the set of members changes or one of their links closes.
@@ -40,7 +40,7 @@ interface Poll {
   readonly awaited: Clock;
 }
 
-export class Vouching {
+export class Confirmations {
   readonly #core: Core;
   readonly #hangUp: (link: Link, code: string, reason: string) => void;
   /** By the leaf's link. */
@@ -54,7 +54,7 @@ export class Vouching {
     this.#hangUp = hangUp;
   }
 
-  /** Handles an `ask-stable` message. Returns false unless it is a leaf's request to vouch. */
+  /** Handles an `ask-stable` message. Returns false unless it is a leaf's request for a confirmation. */
   asked(link: Link, dots: Uint8Array, nowMs: number, isWindowOpen: boolean): boolean {
     const { engine, identity } = this.#core;
     if (link.info?.role !== 'leaf') return false;
