@@ -143,7 +143,10 @@ async function noteTrash(prefix: string, options: NodeOptions): Promise<void> {
   note('A row in the trash is not missing, and one that the backup has in the trash returns there. See: hearsay trash');
 }
 
-/** A small, unrelated delete may have followed the mistake. */
+/**
+ * Returns a warning if an earlier delete was larger than the one that is being undone. The user probably wants to undo that
+ * one, and a small, unrelated delete has followed it.
+ */
 function doubtOf({ backup, restored, earlier }: Undeleted): readonly [what: string, todo: string] | undefined {
   const [largest] = earlier.toSorted((a, b) => b.count - a.count);
   if (backup === null || largest === undefined || largest.count <= restored.count || restored.count === 0)

@@ -22,6 +22,7 @@ import type { Positions } from '../../../crdts/lists/positions.ts';
 import type { OrderedStore } from '../../../crdts/ordered/store.ts';
 import type { Entry, StoredRecord } from '../../../crdts/records/record.ts';
 import type { Decision, Edit } from '../../../crdts/records/records.ts';
+import type { Ledger } from '../../../crdts/stocks/stock-ledger.ts';
 import type { IndexSet, IndexSets } from '../../core/replica/data/index-sets.ts';
 import type { Write } from '../../runtime/node/write.ts';
 import type { FilesFeature, TrashFeature } from './features/feature.ts';
@@ -57,7 +58,16 @@ export const FROZEN_NAMES: Readonly<Record<string, readonly string[]>> = {
   ),
   'store.host.lists': membersOf<Lists>('changed', 'isEmpty'),
   'store.host.positions': membersOf<Positions>('between'),
-  'store.host.stocks': membersOf<SpaceStocks>('holder', 'isFenced', 'isRemote', 'ledgerOf', 'writer'),
+  'store.host.stocks': membersOf<SpaceStocks>(
+    'holder',
+    'receiver',
+    'writer',
+    'ledgerOf',
+    'isFenced',
+    'isRemote',
+    'reserve',
+    'release',
+  ),
   'store.host.context': membersOf<SpaceContext>(
     'space',
     'features',
@@ -135,5 +145,20 @@ export const FROZEN_NAMES: Readonly<Record<string, readonly string[]>> = {
   StoredRecord: membersOf<StoredRecord>('entries', 'liveOf', 'summary', 'tombstones'),
   Edit: membersOf<Edit>('path', 'decide', 'dependsOn', 'isOwnOnly', 'origin'),
   Decision: membersOf<Decision>('keep', 'kind', 'body', 'expires'),
+  Ledger: membersOf<Ledger>(
+    'exists',
+    'amount',
+    'holders',
+    'shareOf',
+    'shortage',
+    'shortfall',
+    'lackingFor',
+    'allowsShortfall',
+    'allowShortfall',
+    'add',
+    'take',
+    'takeHappened',
+    'give',
+  ),
   IndexSet: membersOf<IndexSet>('keeper'),
 };

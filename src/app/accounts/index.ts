@@ -1,4 +1,4 @@
-/** `hearsay/accounts`: hands writes that cannot be saved back to the app. See docs/apps/REFUSALS.md. */
+/** `hearsay/accounts`: lists the writes that cannot be saved, for the app to show. See docs/apps/REFUSALS.md. */
 export type { Unsaved, UnsavedDocument, UnsavedFile, UnsavedOwner, UnsavedRow, UnsavedWrite } from './describe.ts';
 export type { ErasedRows } from './erased-rows.ts';
 export { explainRow, type NamedRow, type RowExplanation, saveAgain } from './explain.ts';

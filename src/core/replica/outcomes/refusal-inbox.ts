@@ -213,8 +213,8 @@ export class RefusalInbox {
       if (state.bytes <= 0.75 * this.#bytesMax) break;
       // Local state that belongs to the batch is deleted with it. If that state stayed without the batch's records, it
       // would mean that the app has dismissed them (src/app/collections/orphans/orphans.ts).
-      const notes = UNLISTED + batchOf((records[0] as StoredRefusal).id);
-      for (const { id } of [...records, ...refusalsIn(this.#engine.store, notes, `${notes}~`)]) this.#delete(state, id);
+      const prefix = UNLISTED + batchOf((records[0] as StoredRefusal).id);
+      for (const { id } of [...records, ...refusalsIn(this.#engine.store, prefix, `${prefix}~`)]) this.#delete(state, id);
       dropped.push({ ...(records[0] as StoredRefusal), dots, records });
     }
     if (dropped.length > 0) this.#put(state, summaryOf(dropped));

@@ -195,7 +195,7 @@ const RUNS = [
 });
 
 test.each(RUNS)(
-  'undo follows the model on $where with $validation results validation results, from story $from of $count',
+  'undo follows the model on $where with $results validation results, from story $from of $count',
   { timeout: 240_000 },
   async ({ part, results, where }) => {
     const differences = await differencesIn(part, results === 'prompt', where === 'follower tabs');

@@ -8,7 +8,7 @@
  * A write to the ledger of a stock is validated even without rules (../../stock/stock-validation.ts).
  *
  * Each of the two paths postpones batches in its own `#decide`, and held-records.ts also in `#release`, `#releaseRound` and
- * `judgeRemovals`. The steps of judge.ts do not return the cause. "Postponed validation" in
+ * `validateRemovals`. The steps of batch-validator.ts do not return the cause. "Postponed validation" in
  * docs/internals/WRITE-RULES-PROTOCOL.md explains the main ones. test/quick/core/replica/outcomes.test.ts and
  * test/full/core/replica/refusal-pressure.test.ts test postponed uploads.
  */

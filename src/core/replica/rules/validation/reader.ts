@@ -53,7 +53,7 @@ export const awaitsIndex = (error: unknown): boolean =>
 
 /** Read-only handles of one space. They are valid while the rule runs. A write throws `NotPermitted`. */
 export class SpaceReader extends Handles<never> {
-  /** Internal. */
+  /** Internal. The name cannot change, because the rules of released bundles read it. */
   readonly judging: ValidationState;
   readonly #source: RecordSource;
   readonly #createAfter: (() => SpaceReader) | undefined;
