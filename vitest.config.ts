@@ -76,9 +76,9 @@ export default defineConfig(({ mode }) => {
   const env = {
     HEARSAY_TEST_EFFORT: process.env['HEARSAY_TEST_EFFORT'] ?? String(effort),
     HEARSAY_TEST_SEED: process.env['HEARSAY_TEST_SEED'] ?? String(seed),
-    // Before a release, no command runs in a reused process (test/support/cli-process.ts).
+    // Before a release, no command runs in a reused process (test/support/processes/cli-process.ts).
     HEARSAY_TEST_COMMANDS: process.env['HEARSAY_TEST_COMMANDS'] ?? (mode === 'explore' ? 'alone' : 'reused'),
-    // Node spends 0.1 s on extra certificates at every start. Only npm needs them (test/support/package.ts).
+    // Node spends 0.1 s on extra certificates at every start. Only npm needs them (test/support/templates/package.ts).
     NODE_EXTRA_CA_CERTS: '',
     HEARSAY_TEST_CA_CERTS: process.env['NODE_EXTRA_CA_CERTS'] ?? '',
   };

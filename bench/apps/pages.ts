@@ -12,7 +12,7 @@ import type { AddressInfo } from 'node:net';
 import type { BrowserContext, Page } from 'playwright-core';
 import { WebSocketServer } from 'ws';
 import type { OpenOptions, Store } from '../../src/index.ts';
-import { findWholeBrowser, Profile } from '../../test/support/browser.ts';
+import { findWholeBrowser, Profile } from '../../test/support/browser/browser.ts';
 import { USUAL } from '../harness/data.ts';
 import { Child, type Effort, type Group, inTurns, median, type Row, withDirectory } from '../harness/harness.ts';
 import { fill, overwrite, PEER, removeForGood, start, synced, usage, watchSockets } from '../harness/peer.ts';

@@ -13,7 +13,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
 import type { Page } from 'playwright-core';
-import { findWholeBrowser, Profile, serveSite } from '../../test/support/browser.ts';
+import { findWholeBrowser, Profile, serveSite } from '../../test/support/browser/browser.ts';
 import { AS_SHIPPED } from './bundle.ts';
 import { type Effort, type Figures, type Group, inTurns, type Row, rowOf } from '../harness/harness.ts';
 import { BASELINE_DIR, findReference } from '../harness/references.ts';

@@ -3,7 +3,7 @@
  * use HTTP. The latency is from before a write on one of three members, to a consumer at another. The first load reads from
  * a single member, and is compared with batched INSERTs of the same rows.
  */
-import { hasPostgres, type Postgres, startPostgres } from '../../test/support/postgres.ts';
+import { hasPostgres, type Postgres, startPostgres } from '../../test/support/servers/postgres.ts';
 import {
   type Effort,
   type Figures,

@@ -2,7 +2,7 @@
 import { Client, type RemoteSpace } from '../../src/api/client/index.ts';
 import { open as openPage } from '../../src/browser/index.ts';
 import { generateKey, issueToken, type Rule, type Space, type Store } from '../../src/index.ts';
-import { holdersOf, openCluster, PATIENT } from '../support/spaces.ts';
+import { holdersOf, openCluster, PATIENT } from '../support/features/spaces.ts';
 import { later, openStore } from '../support/stores.ts';
 
 export const SPACE = 'team/7';

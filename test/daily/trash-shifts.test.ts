@@ -3,8 +3,8 @@ import { afterEach, describe, expect, test, vi } from 'vitest';
 import { refusedActions } from '../../src/app/accounts/index.ts';
 import { collection, defineCollection, ref, rowRules } from '../../src/app/collections/index.ts';
 import { generateKey, issueToken, type Store } from '../../src/index.ts';
-import { openLeaf, openMember } from '../support/files.ts';
-import { spacesOption } from '../support/spaces.ts';
+import { openLeaf, openMember } from '../support/features/files.ts';
+import { spacesOption } from '../support/features/spaces.ts';
 import { afterEachTidy, codeThrown, temporaryDir, until } from '../support/stores.ts';
 
 afterEachTidy();

@@ -3,7 +3,7 @@ import { relative } from 'node:path';
 import fc from 'fast-check';
 import { afterAll, beforeEach, expect, vi } from 'vitest';
 import { SEED } from './effort.ts';
-import { takeExcuses } from './excuses.ts';
+import { takeExcuses } from './test-app/excuses.ts';
 import { restartSeeds } from './seeds.ts';
 
 fc.configureGlobal({ seed: SEED });

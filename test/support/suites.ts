@@ -72,7 +72,7 @@ export const BUNDLE: ReadonlyMap<string, string> = new Map([
 ]);
 
 /** These patch or imitate internal modules, so they need the store's own copy of them. Other helpers work with any copy. */
-const PATCHING_HELPERS = ['agreed-http', 'http-fake', 'work'].map((name) => `test/support/${name}.ts`);
+const PATCHING_HELPERS = ['agreement/agreed-http', 'api/http-fake', 'work'].map((name) => `test/support/${name}.ts`);
 
 /** A helper that imports it would attach its own copy of the live values to a store of the bundle. */
 const LIVE_SOURCE = 'src/app/live/source.ts';

@@ -6,7 +6,7 @@
  * connections. `HEARSAY_BASELINE` may name a built checkout of another commit, whose templates are then a second reference.
  */
 import { join } from 'node:path';
-import { findWholeBrowser } from '../../../test/support/browser.ts';
+import { findWholeBrowser } from '../../../test/support/browser/browser.ts';
 import {
   type Child,
   type Effort,

@@ -7,7 +7,7 @@
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { WebSocket } from 'ws';
-import { BrowserProcess, chromiumFlags, DEVTOOLS } from '../../../test/support/browser.ts';
+import { BrowserProcess, chromiumFlags, DEVTOOLS } from '../../../test/support/browser/browser.ts';
 
 /** Times count from the start of the navigation, which `startMs` gives by the wall clock. */
 export interface Visit {

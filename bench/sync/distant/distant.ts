@@ -7,7 +7,7 @@
  *
  * The scenarios use only the public API and count only TCP payload, so they do not depend on the protocol.
  */
-import { findBrowser } from '../../../test/support/browser.ts';
+import { findBrowser } from '../../../test/support/browser/browser.ts';
 import { hasYWebsocket } from '../../comparisons/y-websocket.ts';
 import { attempt, type Effort, type Figures, type Group, type Row, rowOf, within } from '../../harness/harness.ts';
 import { BASELINE_DIR } from '../../harness/references.ts';

@@ -7,8 +7,8 @@
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
 import type { BrowserContext } from 'playwright-core';
-import { certify } from '../../../test/support/authority.ts';
-import { Profile, serveSite } from '../../../test/support/browser.ts';
+import { certify } from '../../../test/support/network/authority.ts';
+import { Profile, serveSite } from '../../../test/support/browser/browser.ts';
 import { AS_SHIPPED } from '../../apps/bundle.ts';
 import type { Stage, System } from './stage.ts';
 import { OWNER } from './table.ts';

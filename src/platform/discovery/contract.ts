@@ -8,7 +8,7 @@
  * Clusters on one network are distinguished by their *tag*, which is derived from the cluster key and does not reveal
  * it. Nodes of other clusters are reported too, so that a node without a key can list the nodes nearby.
  *
- * test/support/discovery.contract.ts tests this contract against every implementation.
+ * test/support/network/discovery.contract.ts tests this contract against every implementation.
  */
 import type { HearsayError } from '../../../crdts/errors/error.ts';
 

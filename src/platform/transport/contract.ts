@@ -5,7 +5,7 @@
  * invalid message) closes with a reason. Two things are not guaranteed: a message sent just before a close may not
  * arrive, and a dead peer may go unnoticed. Callers send their own heartbeats.
  *
- * test/support/transport.contract.ts tests this contract against every implementation.
+ * test/support/network/transport.contract.ts tests this contract against every implementation.
  */
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import { FRAME_BYTES_MAX, WINDOW_BYTES_MAX } from '../../core/protocol/messages.ts';

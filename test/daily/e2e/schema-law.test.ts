@@ -23,8 +23,8 @@ import {
 import { mirror } from '../../../src/app/mirror/index.ts';
 import { runs } from '../../support/effort.ts';
 import { eventually } from '../../support/eventually.ts';
-import { QUIET, withPostgres } from '../../support/mirror.ts';
-import { hasPostgres } from '../../support/postgres.ts';
+import { QUIET, withPostgres } from '../../support/servers/mirror.ts';
+import { hasPostgres } from '../../support/servers/postgres.ts';
 import { afterEachTidy, openStore, QUICK, temporaryDir } from '../../support/stores.ts';
 
 afterEachTidy();

@@ -4,9 +4,9 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import type * as Hearsay from '../../../src/index.ts';
 import { eventually } from '../../support/eventually.ts';
-import { PATIENT } from '../../support/spaces.ts';
+import { PATIENT } from '../../support/features/spaces.ts';
 import { afterEachTidy, later, temporaryDir } from '../../support/stores.ts';
-import { load, newShop } from '../../support/till.ts';
+import { load, newShop } from '../../support/templates/till.ts';
 
 afterEachTidy();
 

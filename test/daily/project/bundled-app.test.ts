@@ -3,8 +3,8 @@ import { cpSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSyn
 import { dirname, join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import manifest from '../../../package.json' with { type: 'json' };
-import { startProvider } from '../../support/oidc-provider.ts';
-import { repository, run, tool } from '../../support/package.ts';
+import { startProvider } from '../../support/servers/oidc-provider.ts';
+import { repository, run, tool } from '../../support/templates/package.ts';
 import { afterEachTidy, later, temporaryDir } from '../../support/stores.ts';
 
 afterEachTidy();

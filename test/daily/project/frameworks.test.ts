@@ -4,10 +4,10 @@
  */
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { npmOutputs, npmRun } from '../../support/apps.ts';
-import { run } from '../../support/cli-process.ts';
-import { edit } from '../../support/new-app.ts';
-import { npmInstall } from '../../support/package.ts';
+import { npmOutputs, npmRun } from '../../support/templates/apps.ts';
+import { run } from '../../support/processes/cli-process.ts';
+import { edit } from '../../support/templates/new-app.ts';
+import { npmInstall } from '../../support/templates/package.ts';
 import { afterEachTidy, temporaryDir } from '../../support/stores.ts';
 import { needs } from '../../support/tools.ts';
 

@@ -14,12 +14,21 @@ import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, expectTypeOf, type TestContext, test } from 'vitest';
 import type { SyncServer } from '../../../src/platform/transport/ws.ts';
 import type { StoreStatus } from '../../../src/api/types/status.ts';
-import { installApp, manifestOf, npmRun } from '../../support/apps.ts';
-import { run as runCommand, startNode } from '../../support/cli-process.ts';
+import { installApp, manifestOf, npmRun } from '../../support/templates/apps.ts';
+import { run as runCommand, startNode } from '../../support/processes/cli-process.ts';
 import { afterEachTidy, later } from '../../support/stores.ts';
-import { commit, copyTree, install, pack, type Packed, repository, run, tool } from '../../support/package.ts';
+import {
+  commit,
+  copyTree,
+  install,
+  pack,
+  type Packed,
+  repository,
+  run,
+  tool,
+} from '../../support/templates/package.ts';
 import { needs } from '../../support/tools.ts';
-import { headingsOf, linksOf, namedIn } from '../../support/markdown.ts';
+import { headingsOf, linksOf, namedIn } from '../../support/reference/markdown.ts';
 
 afterEachTidy();
 

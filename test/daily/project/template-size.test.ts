@@ -8,8 +8,8 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { gzipSync } from 'node:zlib';
 import { expect, test } from 'vitest';
-import { appEnvironment, installApp, VITE } from '../../support/apps.ts';
-import { run } from '../../support/cli-process.ts';
+import { appEnvironment, installApp, VITE } from '../../support/templates/apps.ts';
+import { run } from '../../support/processes/cli-process.ts';
 import { afterEachTidy, temporaryDir } from '../../support/stores.ts';
 
 afterEachTidy();

@@ -2,8 +2,8 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { installApp, npmRun } from '../../support/apps.ts';
-import { run } from '../../support/cli-process.ts';
+import { installApp, npmRun } from '../../support/templates/apps.ts';
+import { run } from '../../support/processes/cli-process.ts';
 import { afterEachTidy, temporaryDir } from '../../support/stores.ts';
 
 afterEachTidy();

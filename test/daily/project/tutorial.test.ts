@@ -7,7 +7,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { run, type StartedNode, startNode } from '../../support/cli-process.ts';
+import { run, type StartedNode, startNode } from '../../support/processes/cli-process.ts';
 import { eventually } from '../../support/eventually.ts';
 import { afterEachTidy, later, temporaryDir } from '../../support/stores.ts';
 

@@ -3,7 +3,7 @@ import { expect, test, vi } from 'vitest';
 import { Identity } from '../../../src/core/cluster/identity.ts';
 import * as current from '../../../src/index.ts';
 import { eventually } from '../../support/eventually.ts';
-import { buildRelease, hasRelease } from '../../support/released.ts';
+import { buildRelease, hasRelease } from '../../support/releases/released.ts';
 import { afterEachTidy, later, until } from '../../support/stores.ts';
 
 afterEachTidy();

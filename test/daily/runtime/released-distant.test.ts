@@ -1,8 +1,8 @@
 /** This build and the releases sync over a distant line, as leaf and as member. */
 import { describe, expect, test } from 'vitest';
 import * as current from '../../../src/index.ts';
-import { startProxy } from '../../support/proxy.ts';
-import { buildRelease, hasRelease } from '../../support/released.ts';
+import { startProxy } from '../../support/network/proxy.ts';
+import { buildRelease, hasRelease } from '../../support/releases/released.ts';
 import { afterEachTidy, later, until } from '../../support/stores.ts';
 
 afterEachTidy();

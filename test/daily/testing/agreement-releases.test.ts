@@ -1,9 +1,9 @@
 /** Voters and callers of a released build work beside those of this one, and each reads what the other has stored. */
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { loadMutant } from '../../support/agreement-mutants.ts';
+import { loadMutant } from '../../support/mutants/agreement-mutants.ts';
 import { runs, SEED } from '../../support/effort.ts';
-import { extractRelease, hasRelease } from '../../support/released.ts';
+import { extractRelease, hasRelease } from '../../support/releases/released.ts';
 import { afterEachTidy, temporaryDir } from '../../support/stores.ts';
 
 afterEachTidy();

@@ -13,7 +13,7 @@ import {
   loadMutant,
   patchedSources,
   RUNS_MAX,
-} from '../../support/agreement-mutants.ts';
+} from '../../support/mutants/agreement-mutants.ts';
 import { isDefaultSeed, isThorough, runs, SEED, sample } from '../../support/effort.ts';
 
 const timeout = 600_000;

@@ -1,8 +1,8 @@
 /** The laws of `testApp` on fixed stories, in the settings that test/full/testing/app-laws.test.ts leaves out. */
 import { beforeEach, test, vi } from 'vitest';
-import { loadMutants } from '../../support/app-mutants.ts';
-import { APP_SETTINGS } from '../../support/app-settings.ts';
-import { checkFirstStories, isInFullTier } from '../../support/first-stories.ts';
+import { loadMutants } from '../../support/mutants/app-mutants.ts';
+import { APP_SETTINGS } from '../../support/test-app/app-settings.ts';
+import { checkFirstStories, isInFullTier } from '../../support/test-app/first-stories.ts';
 
 const { testBoard } = (await loadMutants([]))();
 const settings = APP_SETTINGS.filter((setting) => !isInFullTier(setting));

@@ -1,7 +1,7 @@
 /** Each law of `testApp` notices the faults that it is meant for. */
 import { beforeEach, expect, test, vi } from 'vitest';
 import type { HearsayError } from '../../../src/index.ts';
-import { APP_MUTANTS, type AppMutant, loadMutants } from '../../support/app-mutants.ts';
+import { APP_MUTANTS, type AppMutant, loadMutants } from '../../support/mutants/app-mutants.ts';
 
 const boardWith = await loadMutants(APP_MUTANTS);
 

@@ -1,10 +1,10 @@
 /** The laws of `testApp` on random stories. With seed 1, they follow those of app-laws.test.ts. */
 import { beforeEach, expect, test, vi } from 'vitest';
-import { loadMutants } from '../../support/app-mutants.ts';
-import { APP_SETTINGS, FIRST_STORY_COUNT, isWholeBoard } from '../../support/app-settings.ts';
+import { loadMutants } from '../../support/mutants/app-mutants.ts';
+import { APP_SETTINGS, FIRST_STORY_COUNT, isWholeBoard } from '../../support/test-app/app-settings.ts';
 import { isDefaultSeed, isThorough, runs, SEED } from '../../support/effort.ts';
-import { excuse } from '../../support/excuses.ts';
-import { RELEASED_TIMING } from '../../support/recorded-stories.ts';
+import { excuse } from '../../support/test-app/excuses.ts';
+import { RELEASED_TIMING } from '../../support/test-app/recorded-stories.ts';
 
 /** As one bundle, the app runs much faster than through the test runner's imports. */
 const releasedTiming = { patches: RELEASED_TIMING };

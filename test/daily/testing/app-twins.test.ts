@@ -1,13 +1,13 @@
 /** Law 15 of `testApp` on random stories, in every setting. */
 import { beforeEach, expect, test, vi } from 'vitest';
-import { bundleMutants } from '../../support/bundled-mutants.ts';
+import { bundleMutants } from '../../support/mutants/bundled-mutants.ts';
 import { isDefaultSeed, runs, SEED } from '../../support/effort.ts';
-import { excuseAll } from '../../support/excuses.ts';
-import type * as twins from '../../support/twin-settings.ts';
+import { excuseAll } from '../../support/test-app/excuses.ts';
+import type * as twins from '../../support/test-app/twin-settings.ts';
 
 const timeout = 1_200_000;
 /** As one bundle, the apps run much faster than through the test runner's imports. */
-const { TWIN_SETTINGS } = (await bundleMutants<typeof twins, never>('test/support/twin-settings.ts', []))();
+const { TWIN_SETTINGS } = (await bundleMutants<typeof twins, never>('test/support/test-app/twin-settings.ts', []))();
 
 // The previous version warns about each card whose state it does not know.
 beforeEach(() => void vi.spyOn(console, 'warn').mockImplementation(() => {}));

@@ -2,11 +2,11 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import type * as simulation from '../../../src/testing/spaces/simulate.ts';
-import { bundleMutants } from '../../support/bundled-mutants.ts';
+import { bundleMutants } from '../../support/mutants/bundled-mutants.ts';
 import { isDefaultSeed, isThorough, runs, SEED } from '../../support/effort.ts';
-import { excuseAll } from '../../support/excuses.ts';
-import { FEED_MUTANTS } from '../../support/feed-mutants.ts';
-import type { SpacesMutant } from '../../support/spaces-mutants.ts';
+import { excuseAll } from '../../support/test-app/excuses.ts';
+import { FEED_MUTANTS } from '../../support/mutants/feed-mutants.ts';
+import type { SpacesMutant } from '../../support/mutants/spaces-mutants.ts';
 
 const timeout = 600_000;
 const simulationWith = await bundleMutants<typeof simulation, SpacesMutant>(

@@ -1,8 +1,8 @@
 /** Simulated clusters that take minutes. test/full/testing/quiet-links.test.ts has the smaller ones. */
 import { expect, test } from 'vitest';
 import { formatFailure, simulate } from '../../../src/testing/index.ts';
-import { excuseAll } from '../../support/excuses.ts';
-import { onCluster, wait } from '../../support/large-cluster.ts';
+import { excuseAll } from '../../support/test-app/excuses.ts';
+import { onCluster, wait } from '../../support/replicas/large-cluster.ts';
 
 // The seeds are fixed, because the schedules of some others take many minutes and over 2 GB.
 test('every invariant holds among 60 members, in two random schedules', { timeout: 900_000 }, () => {

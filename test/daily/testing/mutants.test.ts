@@ -3,7 +3,7 @@
  * simulator must find a failing schedule, among the saved ones or at random within a small budget. The first failure
  * must be the one that the mutant names.
  *
- * A run at effort 1 tries a tenth of the mutants, `npm run test:daily` all of them. support/mutant-catchers.json names the schedule to
+ * A run at effort 1 tries a tenth of the mutants, `npm run test:daily` all of them. support/mutants/mutant-catchers.json names the schedule to
  * run first for each mutant. It only saves time: if that schedule passes, the other kept ones run, then random ones.
  *
  * A rule whose mutant survives is either not tested or not needed; both are worth knowing.
@@ -11,12 +11,12 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import type * as testing from '../../../src/testing/index.ts';
-import { bundleSources } from '../../support/bundled-mutants.ts';
-import type * as simulator from '../../support/mutated-simulator.ts';
-import { MUTANTS, type Mutant } from '../../support/mutants.ts';
-import { KEPT } from '../../support/schedules.ts';
+import { bundleSources } from '../../support/mutants/bundled-mutants.ts';
+import type * as simulator from '../../support/mutants/mutated-simulator.ts';
+import { MUTANTS, type Mutant } from '../../support/mutants/mutants.ts';
+import { KEPT } from '../../support/replicas/schedules.ts';
 import { isThorough, runs, sample } from '../../support/effort.ts';
-import { switchedSources } from '../../support/switched-sources.ts';
+import { switchedSources } from '../../support/mutants/switched-sources.ts';
 
 /** Random schedules in which a mutant has to be noticed, at most. The slowest needs about a third of them. */
 const RUNS_MAX = 3_000;
@@ -24,7 +24,7 @@ const FIRST_SEED = 1_000_000;
 
 /** By mutant: the name of a script, or a path below test/schedules. */
 const CATCHERS = JSON.parse(
-  readFileSync(new URL('../../support/mutant-catchers.json', import.meta.url), 'utf8'),
+  readFileSync(new URL('../../support/mutants/mutant-catchers.json', import.meta.url), 'utf8'),
 ) as Readonly<Record<string, string>>;
 
 /** The scripts and the kept schedules, by the names that `CATCHERS` uses. */
@@ -33,7 +33,7 @@ const byName = (scripts: readonly testing.Schedule[]): Map<string | undefined, t
 
 /** Throws if a patch does not apply to the current source. */
 const simulatorWith = await bundleSources<typeof simulator, Mutant>(
-  'test/support/mutated-simulator.ts',
+  'test/support/mutants/mutated-simulator.ts',
   MUTANTS,
   switchedSources(MUTANTS),
 );

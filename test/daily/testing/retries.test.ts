@@ -1,8 +1,8 @@
-/** Random histories of retried orders (support/retries.ts), and the mutants that they must notice. */
+/** Random histories of retried orders (support/replicas/retries.ts), and the mutants that they must notice. */
 import { beforeAll, expect, test } from 'vitest';
-import { bundleMutants, type Patch } from '../../support/bundled-mutants.ts';
+import { bundleMutants, type Patch } from '../../support/mutants/bundled-mutants.ts';
 import { runs, SEED } from '../../support/effort.ts';
-import type * as Retries from '../../support/retries.ts';
+import type * as Retries from '../../support/replicas/retries.ts';
 
 const mutantOf = (name: string, expression: string, replacement: string) => ({
   name,
@@ -20,7 +20,7 @@ const MUTANTS = [
 
 let withMutant: (mutant?: (typeof MUTANTS)[number]) => typeof Retries;
 beforeAll(async () => {
-  withMutant = await bundleMutants('test/support/retries.ts', MUTANTS);
+  withMutant = await bundleMutants('test/support/replicas/retries.ts', MUTANTS);
 });
 
 test('once the members have met, each operation id has had one effect', () => {

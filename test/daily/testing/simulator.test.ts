@@ -16,7 +16,7 @@ import {
   testConvergence,
 } from '../../../src/testing/index.ts';
 import { isDefaultSeed, isThorough, runs, SEED } from '../../support/effort.ts';
-import { excuseAll } from '../../support/excuses.ts';
+import { excuseAll } from '../../support/test-app/excuses.ts';
 
 /** A schedule takes about 40 ms. */
 const RANDOM_RUNS = runs(isThorough ? 400 : 60);

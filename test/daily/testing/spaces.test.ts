@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { isDefaultSeed, isThorough, runs, SEED } from '../../support/effort.ts';
-import { loadMutants, SPACES_MUTANTS } from '../../support/spaces-mutants.ts';
+import { loadMutants, SPACES_MUTANTS } from '../../support/mutants/spaces-mutants.ts';
 
 const timeout = 600_000;
 /** For tests of figures, which vary with the placement that a seed gives. */

@@ -253,7 +253,7 @@ describe('the process', () => {
   });
 
   test('may run under node:test, and exits by itself', async () => {
-    const file = fileURLToPath(new URL('../../support/app-node-test.ts', import.meta.url));
+    const file = fileURLToPath(new URL('../../support/test-app/app-node-test.ts', import.meta.url));
     const { stdout } = await promisify(execFile)(process.execPath, ['--import', 'tsx', '--test-reporter=tap', file]);
     expect(stdout).toMatch(/# pass 2\n# fail 0/);
   });

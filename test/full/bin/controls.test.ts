@@ -5,7 +5,7 @@ import { expect, test } from 'vitest';
 import { asciiJson, harmless, harmlessJson, jsonText } from '../../../bin/output/controls.ts';
 import { shellQuote } from '../../../bin/formats/format.ts';
 import { parseLine } from '../../../bin/shell/words.ts';
-import { run } from '../../support/cli-process.ts';
+import { run } from '../../support/processes/cli-process.ts';
 import { afterEachTidy, openStore } from '../../support/stores.ts';
 import { hasTool } from '../../support/tools.ts';
 

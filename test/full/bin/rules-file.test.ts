@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { Client } from '../../../src/api/client/index.ts';
 import { generateKey, issueToken } from '../../../src/index.ts';
-import { run, startNode } from '../../support/cli-process.ts';
-import { repository } from '../../support/package.ts';
+import { run, startNode } from '../../support/processes/cli-process.ts';
+import { repository } from '../../support/templates/package.ts';
 import { afterEachTidy, codeOf, later, temporaryDir } from '../../support/stores.ts';
 
 afterEachTidy();

@@ -8,9 +8,9 @@ import { liveCatchUp } from '../../../src/app/live/index.ts';
 import { open as openPage } from '../../../src/browser/open.ts';
 import { generateKey, issueToken, type Space, type Store } from '../../../src/index.ts';
 import { eventually } from '../../support/eventually.ts';
-import { contentsOf, openProxied } from '../../support/files.ts';
-import { fakeLocalStorage } from '../../support/local-storage.ts';
-import { FakeLocks } from '../../support/locks.ts';
+import { contentsOf, openProxied } from '../../support/features/files.ts';
+import { fakeLocalStorage } from '../../support/browser/local-storage.ts';
+import { FakeLocks } from '../../support/browser/locks.ts';
 import { afterEachTidy, codeOf, later, openStore, temporaryDir, until } from '../../support/stores.ts';
 
 Object.assign(globalThis, { localStorage: fakeLocalStorage(), WebSocket });

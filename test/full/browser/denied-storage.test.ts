@@ -2,7 +2,7 @@
 import 'fake-indexeddb/auto';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { open } from '../../../src/browser/open.ts';
-import { FakeLocks } from '../../support/locks.ts';
+import { FakeLocks } from '../../support/browser/locks.ts';
 
 beforeEach(() => void vi.stubGlobal('navigator', { locks: new FakeLocks() }));
 afterEach(() => {

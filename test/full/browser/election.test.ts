@@ -1,7 +1,7 @@
 /** The election of the leader tab, when a tab is slow to become a follower. The test decides when each `follow` resolves. */
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import { Election } from '../../../src/browser/tabs/election.ts';
-import { FakeLocks } from '../../support/locks.ts';
+import { FakeLocks } from '../../support/browser/locks.ts';
 
 beforeEach(() => {
   vi.useFakeTimers({ toFake: ['performance', 'setInterval', 'clearInterval'] });

@@ -10,9 +10,9 @@ import { open } from '../../../src/browser/open.ts';
 import { TabStatus } from '../../../src/browser/status/tab-status.ts';
 import { generateKey, issueToken, type Space, type StoreStatus } from '../../../src/index.ts';
 import { Database } from '../../../src/platform/storage/indexeddb/indexeddb-frames.ts';
-import { openProxied } from '../../support/files.ts';
-import { fakeLocalStorage } from '../../support/local-storage.ts';
-import { FakeLocks } from '../../support/locks.ts';
+import { openProxied } from '../../support/features/files.ts';
+import { fakeLocalStorage } from '../../support/browser/local-storage.ts';
+import { FakeLocks } from '../../support/browser/locks.ts';
 import { afterEachTidy, later, until } from '../../support/stores.ts';
 
 Object.assign(globalThis, { localStorage: fakeLocalStorage(), WebSocket });

@@ -6,10 +6,10 @@ import { open } from '../../../src/browser/open.ts';
 import type { OpenOptions, Store } from '../../../src/index.ts';
 import { hostOf } from '../../../crdts/handles/host-owner.ts';
 import { sourceOf } from '../../../src/app/live/source.ts';
-import { fakeLocalStorage } from '../../support/local-storage.ts';
+import { fakeLocalStorage } from '../../support/browser/local-storage.ts';
 import { afterEachTidy, later, openStore, until } from '../../support/stores.ts';
-import { stepsOf, viewOf } from '../../support/live-view.ts';
-import { startValve, writeWithGap } from '../../support/valve.ts';
+import { stepsOf, viewOf } from '../../support/features/live-view.ts';
+import { startValve, writeWithGap } from '../../support/network/valve.ts';
 
 Object.assign(globalThis, { localStorage: fakeLocalStorage(), WebSocket });
 afterEachTidy();

@@ -8,8 +8,8 @@ import { hostOf } from '../../../crdts/handles/host-owner.ts';
 import { open } from '../../../src/browser/open.ts';
 import { generateKey, issueToken, type OpenOptions, type Store } from '../../../src/index.ts';
 import { eventually } from '../../support/eventually.ts';
-import { fakeLocalStorage } from '../../support/local-storage.ts';
-import { FakeLocks } from '../../support/locks.ts';
+import { fakeLocalStorage } from '../../support/browser/local-storage.ts';
+import { FakeLocks } from '../../support/browser/locks.ts';
 import { afterEachTidy, later, openStore, until } from '../../support/stores.ts';
 
 Object.assign(globalThis, { localStorage: fakeLocalStorage(), WebSocket });

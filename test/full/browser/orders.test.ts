@@ -18,9 +18,9 @@ import { intentOf } from '../../../src/browser/orders/intent.ts';
 import { type Done, leaderChannel, type Order, tabChannel } from '../../../src/browser/tabs/tabs.ts';
 import { generateKey, issueToken, type OpenOptions, type Store } from '../../../src/index.ts';
 import { openIndexedDb } from '../../../src/platform/storage/indexeddb/indexeddb.ts';
-import { excuse } from '../../support/excuses.ts';
-import { FakeLocks } from '../../support/locks.ts';
-import { enter, Scope, stallingGlobals } from '../../support/stalling-tabs.ts';
+import { excuse } from '../../support/test-app/excuses.ts';
+import { FakeLocks } from '../../support/browser/locks.ts';
+import { enter, Scope, stallingGlobals } from '../../support/browser/stalling-tabs.ts';
 import { afterEachTidy, later, openStore, until } from '../../support/stores.ts';
 
 Object.assign(globalThis, stallingGlobals());

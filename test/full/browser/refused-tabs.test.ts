@@ -8,7 +8,7 @@ import { collection, counter, defineCollection, ref, set } from '../../../src/ap
 import { undoHistory } from '../../../src/app/live/index.ts';
 import { open } from '../../../src/browser/index.ts';
 import type { Store } from '../../../src/index.ts';
-import { fakeLocalStorage } from '../../support/local-storage.ts';
+import { fakeLocalStorage } from '../../support/browser/local-storage.ts';
 import { afterEachTidy, later, openStore, until } from '../../support/stores.ts';
 
 Object.assign(globalThis, { localStorage: fakeLocalStorage(), WebSocket });

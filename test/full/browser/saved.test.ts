@@ -15,9 +15,9 @@ import { generateKey, issueToken, type OpenOptions, type Space, type Store } fro
 import { parseToken } from '../../../src/platform/auth/token.ts';
 import { Database } from '../../../src/platform/storage/indexeddb/indexeddb-frames.ts';
 import { eventually } from '../../support/eventually.ts';
-import { openProxied } from '../../support/files.ts';
-import { fakeLocalStorage } from '../../support/local-storage.ts';
-import { FakeLocks } from '../../support/locks.ts';
+import { openProxied } from '../../support/features/files.ts';
+import { fakeLocalStorage } from '../../support/browser/local-storage.ts';
+import { FakeLocks } from '../../support/browser/locks.ts';
 import { afterEachTidy, later, until } from '../../support/stores.ts';
 import { STALL_CHECK_MS } from '../../../src/browser/storage/stall-limit.ts';
 import { liveStatus } from '../../../src/app/live/index.ts';

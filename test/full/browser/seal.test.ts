@@ -9,13 +9,13 @@ import { build } from 'esbuild';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { AS_SHIPPED } from '../../../bench/apps/bundle.ts';
 import type { Connection } from '../../../src/platform/transport/contract.ts';
-import { memoryNetwork } from '../../support/memory-transport.ts';
+import { memoryNetwork } from '../../support/network/memory-transport.ts';
 import { SealListener } from '../../../src/platform/transport/seal.ts';
 import type * as pageSeal from '../../../src/browser/sign-in/seal.ts';
 import { createToken } from '../../../src/platform/auth/issuer.ts';
 import { generateKey } from '../../../src/platform/auth/key.ts';
 import type * as pageToken from '../../../src/platform/auth/token.ts';
-import { Probe } from '../../support/transport.contract.ts';
+import { Probe } from '../../support/network/transport.contract.ts';
 
 /** Raising it is a decision: each kilobyte is waited for. */
 const gzipBytesMax = 20_000;

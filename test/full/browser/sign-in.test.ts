@@ -8,9 +8,9 @@ import { open } from '../../../src/browser/open.ts';
 import { filesOf } from '../../../src/app/files/index.ts';
 import { generateKey, type OpenOptions, type Store, type TokenFunction } from '../../../src/index.ts';
 import { live, undoHistory } from '../../../src/app/live/index.ts';
-import { openProxied } from '../../support/files.ts';
-import { fakeLocalStorage } from '../../support/local-storage.ts';
-import { FakeLocks } from '../../support/locks.ts';
+import { openProxied } from '../../support/features/files.ts';
+import { fakeLocalStorage } from '../../support/browser/local-storage.ts';
+import { FakeLocks } from '../../support/browser/locks.ts';
 import { afterEachTidy, codeThrown, later, until } from '../../support/stores.ts';
 
 Object.assign(globalThis, { localStorage: fakeLocalStorage(), WebSocket });

@@ -12,9 +12,9 @@ import { live } from '../../../src/app/live/index.ts';
 import { withheldWrites } from '../../../src/app/accounts/index.ts';
 import { generateKey, issueToken, type OpenOptions, type Rule, type Store } from '../../../src/index.ts';
 import { eventually } from '../../support/eventually.ts';
-import { openProxied } from '../../support/files.ts';
-import { fakeLocalStorage } from '../../support/local-storage.ts';
-import { FakeLocks } from '../../support/locks.ts';
+import { openProxied } from '../../support/features/files.ts';
+import { fakeLocalStorage } from '../../support/browser/local-storage.ts';
+import { FakeLocks } from '../../support/browser/locks.ts';
 import { afterEachTidy, codeThrown, later, until } from '../../support/stores.ts';
 
 Object.assign(globalThis, { localStorage: fakeLocalStorage(), WebSocket });

@@ -7,9 +7,9 @@ import { filesOf } from '../../../src/app/files/index.ts';
 import { PageDatabase, resultOf } from '../../../src/app/files/page-database.ts';
 import { generateKey, issueToken, type OpenOptions, type Store } from '../../../src/index.ts';
 import { Database } from '../../../src/platform/storage/indexeddb/indexeddb-frames.ts';
-import { openMember } from '../../support/files.ts';
-import { FakeLocks } from '../../support/locks.ts';
-import { enter, Scope, stallingGlobals } from '../../support/stalling-tabs.ts';
+import { openMember } from '../../support/features/files.ts';
+import { FakeLocks } from '../../support/browser/locks.ts';
+import { enter, Scope, stallingGlobals } from '../../support/browser/stalling-tabs.ts';
 import { afterEachTidy, later, until } from '../../support/stores.ts';
 
 Object.assign(globalThis, stallingGlobals());

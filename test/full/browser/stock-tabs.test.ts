@@ -6,8 +6,8 @@ import { refusedWrites } from '../../../src/app/accounts/index.ts';
 import { undoHistory } from '../../../src/app/live/index.ts';
 import { open } from '../../../src/browser/open.ts';
 import type { Store } from '../../../src/index.ts';
-import { FakeLocks } from '../../support/locks.ts';
-import { openCluster, PATIENT } from '../../support/spaces.ts';
+import { FakeLocks } from '../../support/browser/locks.ts';
+import { openCluster, PATIENT } from '../../support/features/spaces.ts';
 import { afterEachTidy, codeOf, codeThrown, later, until } from '../../support/stores.ts';
 
 Object.assign(globalThis, { WebSocket });

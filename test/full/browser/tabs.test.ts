@@ -28,8 +28,8 @@ import {
 } from '../../../src/index.ts';
 import { eventually } from '../../support/eventually.ts';
 import { runs } from '../../support/effort.ts';
-import { fakeLocalStorage } from '../../support/local-storage.ts';
-import { FakeLocks } from '../../support/locks.ts';
+import { fakeLocalStorage } from '../../support/browser/local-storage.ts';
+import { FakeLocks } from '../../support/browser/locks.ts';
 import { useVirtualClock } from '../../support/virtual-clock.ts';
 
 useVirtualClock();

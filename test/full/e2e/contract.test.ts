@@ -8,8 +8,8 @@ import { WebSocket } from 'ws';
 import { PLACES, QUICK_PLACES } from '../../contract/places.ts';
 import { FEATURES, testFeaturesIn } from '../../contract/suite.ts';
 import { supportPage } from '../../contract/table.ts';
-import { fakeLocalStorage } from '../../support/local-storage.ts';
-import { FakeLocks } from '../../support/locks.ts';
+import { fakeLocalStorage } from '../../support/browser/local-storage.ts';
+import { FakeLocks } from '../../support/browser/locks.ts';
 
 Object.assign(globalThis, { localStorage: fakeLocalStorage(), WebSocket });
 Object.defineProperty(globalThis, 'navigator', { value: { locks: new FakeLocks() }, configurable: true });

@@ -11,9 +11,9 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { createProgram } from '../../../bin/program.ts';
 import { generateKey } from '../../../src/index.ts';
-import { type Outcome, run, Running, type StartedNode, startNode } from '../../support/cli-process.ts';
-import { commandsOf } from '../../support/command-tree.ts';
-import { hasPostgres, startPostgres } from '../../support/postgres.ts';
+import { type Outcome, run, Running, type StartedNode, startNode } from '../../support/processes/cli-process.ts';
+import { commandsOf } from '../../support/processes/command-tree.ts';
+import { hasPostgres, startPostgres } from '../../support/servers/postgres.ts';
 import { examplesByCommand } from '../../support/reference/commands.ts';
 
 interface Example {

@@ -2,8 +2,8 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { repository, run, tool } from '../../support/package.ts';
-import { entryPoints, portableEntryPoints } from '../../support/public-types.ts';
+import { repository, run, tool } from '../../support/templates/package.ts';
+import { entryPoints, portableEntryPoints } from '../../support/releases/public-types.ts';
 import { afterEachTidy, temporaryDir } from '../../support/stores.ts';
 
 afterEachTidy();

@@ -11,8 +11,8 @@ import { compile } from 'svelte/compiler';
 import { compileScript, parse as parseComponent } from 'vue/compiler-sfc';
 import * as svelte from '../../../src/app/svelte/index.ts';
 import * as vue from '../../../src/app/vue/index.ts';
-import { LAN_ADDRESS, pause, run, type StartedNode, startNode } from '../../support/cli-process.ts';
-import { freeUdpPort, multicastProblem } from '../../support/multicast.ts';
+import { LAN_ADDRESS, pause, run, type StartedNode, startNode } from '../../support/processes/cli-process.ts';
+import { freeUdpPort, multicastProblem } from '../../support/network/multicast.ts';
 
 const repository = fileURLToPath(new URL('../../..', import.meta.url));
 const documents = [

@@ -19,9 +19,9 @@ import { decodeSpacesMessage, encodeSpacesMessage } from '../../../src/core/prot
 import { hex, unhex } from '../../../src/core/protocol/terms.ts';
 import { restore, type Store } from '../../../src/index.ts';
 import { compact } from '../../../src/runtime/backup/compact.ts';
-import { formatOf } from '../../support/format.ts';
-import { FIXTURES, type FilesFixture, type StoreFixture, toJson } from '../../support/release.ts';
-import { findingsInDir } from '../../support/findings.ts';
+import { formatOf } from '../../support/storage/format.ts';
+import { FIXTURES, type FilesFixture, type StoreFixture, toJson } from '../../support/releases/release.ts';
+import { findingsInDir } from '../../support/storage/findings.ts';
 import { afterEachTidy, openStore, temporaryDir, until } from '../../support/stores.ts';
 
 afterEachTidy();

@@ -32,8 +32,8 @@ import { openLmdb } from '../../../src/platform/storage/lmdb/lmdb.ts';
 import { parseSchedule, runSchedule } from '../../../src/testing/index.ts';
 import { cursorOf } from '../../../src/api/store/space/cursor.ts';
 import { collect } from '../../support/collect.ts';
-import { featuresIn } from '../../support/features-fixture.ts';
-import { makeRelease, packetOf, proofOf } from '../../support/make-fixtures.ts';
+import { featuresIn } from '../../support/releases/features-fixture.ts';
+import { makeRelease, packetOf, proofOf } from '../../support/releases/make-fixtures.ts';
 import {
   type BackupFixture,
   clockJson,
@@ -50,11 +50,11 @@ import {
   type StoreFixture,
   toJson,
   valuesOf,
-} from '../../support/release.ts';
-import { findingsIn, findingsInDir } from '../../support/findings.ts';
+} from '../../support/releases/release.ts';
+import { findingsIn, findingsInDir } from '../../support/storage/findings.ts';
 import { afterEachTidy, openStore, temporaryDir } from '../../support/stores.ts';
-import { StrictStore } from '../../support/strict-store.ts';
-import { type WireNode, World } from '../../support/wire.ts';
+import { StrictStore } from '../../support/storage/strict-store.ts';
+import { type WireNode, World } from '../../support/replicas/wire.ts';
 
 afterEachTidy();
 

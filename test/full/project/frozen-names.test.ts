@@ -9,7 +9,7 @@ import type * as Yjs from '../../../src/app/documents/yjs.ts';
 import type * as Files from '../../../src/app/files/index.ts';
 import type * as Live from '../../../src/app/live/index.ts';
 import { open } from '../../../src/index.ts';
-import { buildRelease, hasRelease } from '../../support/released.ts';
+import { buildRelease, hasRelease } from '../../support/releases/released.ts';
 import { afterEachTidy, later, temporaryDir, until } from '../../support/stores.ts';
 
 afterEachTidy();

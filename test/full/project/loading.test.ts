@@ -3,8 +3,8 @@ import { spawnSync } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { runAndList, sourcesIn } from '../../support/loaded.ts';
-import { repository } from '../../support/package.ts';
+import { runAndList, sourcesIn } from '../../support/processes/loaded.ts';
+import { repository } from '../../support/templates/package.ts';
 import { afterEachTidy, temporaryDir } from '../../support/stores.ts';
 
 afterEachTidy();

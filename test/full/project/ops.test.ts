@@ -12,8 +12,8 @@ import { afterAll, describe, expect, onTestFinished, test } from 'vitest';
 import { parse, parseAllDocuments } from 'yaml';
 import { METRICS } from '../../../src/platform/telemetry/metrics.ts';
 import { generateKey, open } from '../../../src/index.ts';
-import { certify } from '../../support/authority.ts';
-import { run, type StartedNode, startNode } from '../../support/cli-process.ts';
+import { certify } from '../../support/network/authority.ts';
+import { run, type StartedNode, startNode } from '../../support/processes/cli-process.ts';
 import { hasTool } from '../../support/tools.ts';
 
 const repository = fileURLToPath(new URL('../../..', import.meta.url));

@@ -13,11 +13,11 @@ import { collection, defineCollection, ref, rowRules, set, stock } from '../../.
 import { undoHistory } from '../../../src/app/live/index.ts';
 import { type Authorize, generateKey, issueToken, restoreCluster, type Store } from '../../../src/index.ts';
 import { eventually } from '../../support/eventually.ts';
-import { openProxied } from '../../support/files.ts';
-import { contentsOf, LostCluster } from '../../support/lost-cluster.ts';
-import { freePort } from '../../support/ports.ts';
-import { Shifts } from '../../support/shifts.ts';
-import { openMember } from '../../support/spaces.ts';
+import { openProxied } from '../../support/features/files.ts';
+import { contentsOf, LostCluster } from '../../support/replicas/lost-cluster.ts';
+import { freePort } from '../../support/network/ports.ts';
+import { Shifts } from '../../support/replicas/shifts.ts';
+import { openMember } from '../../support/features/spaces.ts';
 import { afterEachTidy, openStore, temporaryDir, until } from '../../support/stores.ts';
 
 afterEachTidy();

@@ -9,10 +9,10 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
-import { type Outcome, run, type StartedNode, startNode } from '../../support/cli-process.ts';
+import { type Outcome, run, type StartedNode, startNode } from '../../support/processes/cli-process.ts';
 import { eventually } from '../../support/eventually.ts';
-import { textAt } from '../../support/known-faults.ts';
-import { commandsIn, sectionOf } from '../../support/markdown.ts';
+import { textAt } from '../../support/reference/known-faults.ts';
+import { commandsIn, sectionOf } from '../../support/reference/markdown.ts';
 import { afterEachTidy, later, temporaryDir } from '../../support/stores.ts';
 
 afterEachTidy();

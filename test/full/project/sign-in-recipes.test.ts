@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs';
 import { compileFunction } from 'node:vm';
 import { afterAll, describe, expect, test, vi } from 'vitest';
 import { generateKey, type Identify, type Store, type TokenFunction } from '../../../src/index.ts';
-import { startProvider } from '../../support/oidc-provider.ts';
+import { startProvider } from '../../support/servers/oidc-provider.ts';
 import { afterEachTidy, later, openStore, until } from '../../support/stores.ts';
 
 afterEachTidy();

@@ -9,8 +9,8 @@ import { createProgram } from '../../../bin/program.ts';
 import { codesOf } from '../../../src/api/http/openapi.ts';
 import { statusOfCode } from '../../../src/api/http/problem.ts';
 import { ROUTES } from '../../../src/api/http/routes.ts';
-import { commandsOf } from '../../support/command-tree.ts';
-import { entryPoints, publicTypes } from '../../support/public-types.ts';
+import { commandsOf } from '../../support/processes/command-tree.ts';
+import { entryPoints, publicTypes } from '../../support/releases/public-types.ts';
 
 const expectSurface = (name: string, lines: readonly string[]): Promise<void> =>
   expect(`${lines.join('\n')}\n`).toMatchFileSnapshot(`surface/${name}.txt`);

@@ -8,8 +8,8 @@ import { collection, defineCollection, stock } from '../../../src/app/collection
 import { expiringKey } from '../../../src/app/expiry/index.ts';
 import { compact, type ExportedItem, restore, type Store } from '../../../src/index.ts';
 import { collect } from '../../support/collect.ts';
-import { drain } from '../../support/feeds.ts';
-import { openCluster } from '../../support/spaces.ts';
+import { drain } from '../../support/features/feeds.ts';
+import { openCluster } from '../../support/features/spaces.ts';
 import { afterEachTidy, openStore, temporaryDir } from '../../support/stores.ts';
 
 afterEachTidy();

@@ -3,10 +3,10 @@
  * seed and effort. test/daily/testing has the other settings, and more stories.
  */
 import { beforeEach, expect, test, vi } from 'vitest';
-import { loadMutants } from '../../support/app-mutants.ts';
-import { APP_SETTINGS } from '../../support/app-settings.ts';
-import { checkFirstStories, isInFullTier } from '../../support/first-stories.ts';
-import { RECORDED_STORIES } from '../../support/recorded-stories.ts';
+import { loadMutants } from '../../support/mutants/app-mutants.ts';
+import { APP_SETTINGS } from '../../support/test-app/app-settings.ts';
+import { checkFirstStories, isInFullTier } from '../../support/test-app/first-stories.ts';
+import { RECORDED_STORIES } from '../../support/test-app/recorded-stories.ts';
 
 const timeout = 1_200_000;
 const stories = RECORDED_STORIES.map(({ timing = [], patches, ...story }) => ({

@@ -3,9 +3,9 @@ import { beforeEach, expect, test, vi } from 'vitest';
 import { defineCollection } from '../../../src/app/collections/index.ts';
 import { filesOf } from '../../../src/app/files/index.ts';
 import { testApp } from '../../../src/testing/index.ts';
-import { loadMutants } from '../../support/app-mutants.ts';
-import type { BoardOptions } from '../../support/board-app.ts';
-import type { Patch } from '../../support/bundled-mutants.ts';
+import { loadMutants } from '../../support/mutants/app-mutants.ts';
+import type { BoardOptions } from '../../support/test-app/board-app.ts';
+import type { Patch } from '../../support/mutants/bundled-mutants.ts';
 
 const MUTANTS: readonly { name: string; options: BoardOptions; message: RegExp; patches: readonly Patch[] }[] = [
   {

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { defineCollection, rowRules } from '../../../src/app/collections/index.ts';
 import { testApp } from '../../../src/testing/app/test-app.ts';
-import { trashApp } from '../../support/trash-app.ts';
+import { trashApp } from '../../support/test-app/trash-app.ts';
 
 const timeout = 600_000;
 const scenario = 'mistake';

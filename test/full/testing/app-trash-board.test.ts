@@ -1,6 +1,6 @@
 /** `testApp` passes a correct app, in stories in which its own checks could go wrong. */
 import { expect, test, vi } from 'vitest';
-import { testTrashBoard } from '../../support/trash-board.ts';
+import { testTrashBoard } from '../../support/test-app/trash-board.ts';
 
 test('the checks follow a space that is closed and opened again, and log nothing', async () => {
   const logs = [vi.spyOn(console, 'error'), vi.spyOn(console, 'warn')];

@@ -1,14 +1,14 @@
 /** Law 15 of `testApp`, on short stories that are the same for every seed. The daily tier has all settings. */
 import { beforeEach, expect, test, vi } from 'vitest';
 import { testApp } from '../../../src/testing/app/test-app.ts';
-import { bundleMutants, type Patch } from '../../support/bundled-mutants.ts';
-import type * as twins from '../../support/twin-settings.ts';
+import { bundleMutants, type Patch } from '../../support/mutants/bundled-mutants.ts';
+import type * as twins from '../../support/test-app/twin-settings.ts';
 
 const timeout = 600_000;
 const WITHOUT_WINDOW = {
   patches: [['testing/app/twins/members', '{ copies, recovery: {} }', '{ copies }']] satisfies Patch[],
 };
-const load = await bundleMutants<typeof twins, typeof WITHOUT_WINDOW>('test/support/twin-settings.ts', [
+const load = await bundleMutants<typeof twins, typeof WITHOUT_WINDOW>('test/support/test-app/twin-settings.ts', [
   WITHOUT_WINDOW,
 ]);
 

@@ -6,7 +6,7 @@ import { SimulatedStore } from '../../../src/testing/core/simulated-store.ts';
 import { takeStep } from '../../../src/testing/core/run.ts';
 import { formatFailure, runSchedule, simulate, type Step } from '../../../src/testing/index.ts';
 import { runs, SEED } from '../../support/effort.ts';
-import { excuseAll } from '../../support/excuses.ts';
+import { excuseAll } from '../../support/test-app/excuses.ts';
 
 const RANDOM_RUNS = runs(3);
 

@@ -3,8 +3,8 @@ import { describe, expect, test } from 'vitest';
 import { contactOf } from '../../../src/api/diagnosis/contact.ts';
 import type { Status } from '../../../src/api/client/index.ts';
 import { formatFailure, simulate, type Step } from '../../../src/testing/index.ts';
-import { excuseAll } from '../../support/excuses.ts';
-import { onCluster, set, type Stage, wait } from '../../support/large-cluster.ts';
+import { excuseAll } from '../../support/test-app/excuses.ts';
+import { onCluster, set, type Stage, wait } from '../../support/replicas/large-cluster.ts';
 
 const REST_MS = 25_000;
 /** The seeds are fixed, because the schedules of some others take many minutes. */

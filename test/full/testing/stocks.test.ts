@@ -9,7 +9,7 @@ import {
   type Step,
 } from '../../../src/testing/index.ts';
 import { isDefaultSeed, runs, SEED } from '../../support/effort.ts';
-import { excuseAll } from '../../support/excuses.ts';
+import { excuseAll } from '../../support/test-app/excuses.ts';
 
 const RANDOM_RUNS = runs(20);
 const REFUSED = 'stock: takes refused while enough was left';

@@ -8,7 +8,7 @@ import { HearsayProvider } from '../../../src/app/documents/yjs.ts';
 import { filesOf } from '../../../src/app/files/index.ts';
 import { liveStatus, reloadApp } from '../../../src/app/live/index.ts';
 import { open, type OpenOptions } from '../../../src/index.ts';
-import { repository } from '../../support/package.ts';
+import { repository } from '../../support/templates/package.ts';
 import { afterEachTidy, openStore, temporaryDir } from '../../support/stores.ts';
 
 afterEachTidy();

@@ -13,9 +13,9 @@ import { StoreProvider, useQuery } from '../../../src/app/react/index.ts';
 import { hearsay } from '../../../src/app/vite/index.ts';
 import { compact, generateKey, openReadOnly, type Store } from '../../../src/index.ts';
 import { testApp, testConvergence } from '../../../src/testing/index.ts';
-import { run, startNode } from '../../support/cli-process.ts';
+import { run, startNode } from '../../support/processes/cli-process.ts';
 import { SEED } from '../../support/effort.ts';
-import { startProvider } from '../../support/oidc-provider.ts';
+import { startProvider } from '../../support/servers/oidc-provider.ts';
 import { afterEachTidy, later, openStore, temporaryDir } from '../../support/stores.ts';
 
 afterEachTidy();

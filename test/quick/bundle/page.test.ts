@@ -8,7 +8,7 @@ import { fileURLToPath, pathToFileURL } from 'node:url';
 import { expect, test } from 'vitest';
 import * as inNode from '../../../src/index.ts';
 import { eventually } from '../../support/eventually.ts';
-import { sourcesIn } from '../../support/loaded.ts';
+import { sourcesIn } from '../../support/processes/loaded.ts';
 
 const BUILD = fileURLToPath(new URL('../../../dist/browser/', import.meta.url));
 const inPage = (await import(`${BUILD}index.js`)) as typeof inNode;

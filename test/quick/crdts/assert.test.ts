@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import type { Actor } from '../../../crdts/causality/dot.ts';
 import { keyPrefix, typed } from '../../../crdts/encoding/path.ts';
 import { Engine } from '../../../crdts/engine/engine.ts';
-import { StrictStore } from '../../support/strict-store.ts';
+import { StrictStore } from '../../support/storage/strict-store.ts';
 import { setRegister } from '../../../crdts/types/register.ts';
 
 test('an observer that writes during a write fails an assert', () => {

@@ -6,9 +6,9 @@ import type { Actor } from '../../../crdts/causality/dot.ts';
 import { keyOfDot } from '../../../crdts/records/records.ts';
 import { SortedMap } from '../../../crdts/ordered/sorted-map.ts';
 import { ACTORS } from '../../support/arbitraries.ts';
-import { changeDots, dotIndexOf } from '../../support/dots.ts';
+import { changeDots, dotIndexOf } from '../../support/storage/dots.ts';
 import { runs } from '../../support/effort.ts';
-import { StrictStore } from '../../support/strict-store.ts';
+import { StrictStore } from '../../support/storage/strict-store.ts';
 
 const KEYS_END = '\u0100';
 

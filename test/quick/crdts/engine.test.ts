@@ -27,7 +27,7 @@ import { endOfKeys } from '../../../crdts/ordered/stored-map.ts';
 import { encodeValue } from '../../../crdts/types/register.ts';
 import { actorOf, ACTORS, clocks, codeOf } from '../../support/arbitraries.ts';
 import { runs } from '../../support/effort.ts';
-import { StrictStore } from '../../support/strict-store.ts';
+import { StrictStore } from '../../support/storage/strict-store.ts';
 
 /** Histories take seconds; on a machine that does much else, many. */
 const LONG_MS = 60_000;

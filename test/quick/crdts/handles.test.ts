@@ -9,7 +9,7 @@ import { Replica } from '../../../crdts/replica.ts';
 
 import { type Value, VALUE_BYTES_MAX } from '../../../crdts/encoding/value.ts';
 import { actorOf, codeOf, values, valuesByType } from '../../support/arbitraries.ts';
-import { StrictStore } from '../../support/strict-store.ts';
+import { StrictStore } from '../../support/storage/strict-store.ts';
 
 let nowMs = 1_000_000;
 let replica: Replica;

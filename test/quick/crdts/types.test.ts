@@ -14,7 +14,7 @@ import { Replica } from '../../../crdts/replica.ts';
 import { AHEAD_MAX_MS, HybridTime, LEAD_MAX_MS, wallMsOf } from '../../../crdts/causality/timestamp.ts';
 import { actorOf, codeOf } from '../../support/arbitraries.ts';
 import { runs } from '../../support/effort.ts';
-import { type Act, type Leaf, World } from '../../support/model.ts';
+import { type Act, type Leaf, World } from '../../support/replicas/model.ts';
 
 /** Histories take seconds; on a machine that does much else, many. */
 const LONG_MS = 60_000;

@@ -9,7 +9,7 @@ import { fileURLToPath } from 'node:url';
 import { gzipSync } from 'node:zlib';
 import { build, type BuildOptions } from 'esbuild';
 import { expect, test } from 'vitest';
-import { portableEntryPoints } from '../../support/public-types.ts';
+import { portableEntryPoints } from '../../support/releases/public-types.ts';
 
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
 const manifest = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')) as Record<string, object>;

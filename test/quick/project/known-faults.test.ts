@@ -4,8 +4,14 @@
  */
 import { readdirSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { FAULT_PAGES, KNOWN_FAULTS, type ListedFault, listedFaults, textAt } from '../../support/known-faults.ts';
-import { headingsOf, linksOf, sectionOf } from '../../support/markdown.ts';
+import {
+  FAULT_PAGES,
+  KNOWN_FAULTS,
+  type ListedFault,
+  listedFaults,
+  textAt,
+} from '../../support/reference/known-faults.ts';
+import { headingsOf, linksOf, sectionOf } from '../../support/reference/markdown.ts';
 
 const faults = listedFaults();
 const ids = faults.map(({ id }) => id);

@@ -2,7 +2,7 @@
 import { RELEASE } from '../../../src/runtime/options/release.ts';
 import { expect, test } from 'vitest';
 import RELEASED from '../../fixtures/releases.json' with { type: 'json' };
-import { textAt } from '../../support/known-faults.ts';
+import { textAt } from '../../support/reference/known-faults.ts';
 
 const { version } = JSON.parse(textAt('package.json')) as { version: string };
 const released = Object.entries(RELEASED).map(([name, commit]) => ({ name, commit: commit.slice(0, 7) }));

@@ -6,7 +6,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
-import { MUTANTS } from '../../support/mutants.ts';
+import { MUTANTS } from '../../support/mutants/mutants.ts';
 
 const repository = fileURLToPath(new URL('../../..', import.meta.url));
 const read = (path: string): string => readFileSync(join(repository, path), 'utf8');

@@ -1,8 +1,8 @@
 /** A check that tolerates a known fault counts it by its id, and only if the run has met it. */
 import { expect, test } from 'vitest';
 import { formatReport, type Report, simulate } from '../../../src/testing/index.ts';
-import { excuse, excuseAll, takeExcuses } from '../../support/excuses.ts';
-import { KEPT } from '../../support/schedules.ts';
+import { excuse, excuseAll, takeExcuses } from '../../support/test-app/excuses.ts';
+import { KEPT } from '../../support/replicas/schedules.ts';
 
 function reportOf(name: string): Report {
   const kept = KEPT.filter(([file]) => file === `${name}.json`).map(([, schedule]) => schedule);

@@ -3,7 +3,7 @@ import { posix } from 'node:path';
 import type { Argument, Command, Option } from 'commander';
 import { VALUES } from '../../../bin/definitions/common.ts';
 import { createProgram } from '../../../bin/program.ts';
-import { commandsOf } from '../command-tree.ts';
+import { commandsOf } from '../processes/command-tree.ts';
 import { type Block, code, codes, fenced, pageOf, prose, sourceOf, tableOf, withLinks } from './page.ts';
 
 const EXAMPLES = 'test/support/reference/command-examples.md';

@@ -24,7 +24,7 @@ import { Cluster } from '../../../src/testing/core/cluster.ts';
 import { failure } from '../../../src/testing/kit/failure.ts';
 import { Random } from '../../../src/testing/kit/random.ts';
 import type { SimulatedNode } from '../../../src/testing/core/simulated-node.ts';
-import { excuse } from '../excuses.ts';
+import { excuse } from '../test-app/excuses.ts';
 
 export const BAD = 'bad';
 /** No allowed addition brings a counter to this. */

@@ -10,12 +10,12 @@ import { BODY_BYTES_MAX } from '../../../../src/api/http/request.ts';
 import { createHttpServer, listen } from '../../../../src/api/http/server/server.ts';
 import { generateKey, issueToken, type Store } from '../../../../src/index.ts';
 import { OPERATIONS_MAX } from '../../../../src/core/quorum/operations.ts';
-import { countWaits } from '../../../support/agreed-http.ts';
+import { countWaits } from '../../../support/agreement/agreed-http.ts';
 import { isThorough } from '../../../support/effort.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { FaultStorage } from '../../../support/fault-storage.ts';
-import { allOf, ask, EventReader, type Sent } from '../../../support/http-fake.ts';
-import { type ClusterOptions, holdersOf, openCluster, openMember } from '../../../support/spaces.ts';
+import { FaultStorage } from '../../../support/storage/fault-storage.ts';
+import { allOf, ask, EventReader, type Sent } from '../../../support/api/http-fake.ts';
+import { type ClusterOptions, holdersOf, openCluster, openMember } from '../../../support/features/spaces.ts';
 import { afterEachTidy, later } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -5,11 +5,11 @@ import { connect } from 'node:net';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { generateKey, type Store } from '../../../../src/index.ts';
-import { startNode } from '../../../support/cli-process.ts';
+import { startNode } from '../../../support/processes/cli-process.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { type Proxy, startProxy } from '../../../support/proxy.ts';
-import { openRedis, Resp, respOf, WITH_REDIS } from '../../../support/redis.ts';
-import { openCluster } from '../../../support/spaces.ts';
+import { type Proxy, startProxy } from '../../../support/network/proxy.ts';
+import { openRedis, Resp, respOf, WITH_REDIS } from '../../../support/api/redis.ts';
+import { openCluster } from '../../../support/features/spaces.ts';
 import { afterEachTidy, later, temporaryDir, until } from '../../../support/stores.ts';
 import { findTool } from '../../../support/tools.ts';
 

@@ -1,5 +1,5 @@
 /**
- * Plays short stories of test/support/delete-model.ts on two leaves of a real member, and checks its law. Then both users
+ * Plays short stories of test/support/features/delete-model.ts on two leaves of a real member, and checks its law. Then both users
  * undo everything, and the first rows must be back.
  */
 import { expect, test } from 'vitest';
@@ -16,11 +16,11 @@ import {
   textOf,
   type Verb,
   violationsOf,
-} from '../../../support/delete-model.ts';
+} from '../../../support/features/delete-model.ts';
 import { EFFORT, SEED } from '../../../support/effort.ts';
-import { excuse } from '../../../support/excuses.ts';
-import { openLeaf, openProxied } from '../../../support/files.ts';
-import { startProxy } from '../../../support/proxy.ts';
+import { excuse } from '../../../support/test-app/excuses.ts';
+import { openLeaf, openProxied } from '../../../support/features/files.ts';
+import { startProxy } from '../../../support/network/proxy.ts';
 import { afterEachTidy, later, tidy, until } from '../../../support/stores.ts';
 
 afterEachTidy();

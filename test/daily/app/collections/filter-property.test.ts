@@ -15,7 +15,7 @@ import {
 import { IndexManager } from '../../../../src/app/collections/indexes/index-manager.ts';
 import { keyOfQuery } from '../../../../src/app/collections/queries/query-key.ts';
 import { runs } from '../../../support/effort.ts';
-import { indexed, indexKeysOf } from '../../../support/indexes.ts';
+import { indexed, indexKeysOf } from '../../../support/features/indexes.ts';
 import { afterEachTidy, openStore, temporaryDir, tidy } from '../../../support/stores.ts';
 
 afterEachTidy();

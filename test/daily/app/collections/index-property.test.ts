@@ -8,7 +8,7 @@ import { PartReader, kindOf, partOf } from '../../../../src/app/collections/inde
 import { compareRaw, orderOfValues } from '../../../../src/app/collections/queries/sorting.ts';
 import type { Store, Value } from '../../../../src/index.ts';
 import { runs } from '../../../support/effort.ts';
-import { indexed } from '../../../support/indexes.ts';
+import { indexed } from '../../../support/features/indexes.ts';
 import { afterEachTidy, openStore, temporaryDir, tidy } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -20,7 +20,7 @@ import { IndexManager } from '../../../../src/app/collections/indexes/index-mana
 import type { Live } from '../../../../src/app/live/index.ts';
 import type { Store } from '../../../../src/index.ts';
 import { runs } from '../../../support/effort.ts';
-import { indexed, indexKeysOf } from '../../../support/indexes.ts';
+import { indexed, indexKeysOf } from '../../../support/features/indexes.ts';
 import { afterEachTidy, codeThrown, openStore, temporaryDir, tidy } from '../../../support/stores.ts';
 
 afterEachTidy();

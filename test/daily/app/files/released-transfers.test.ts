@@ -2,9 +2,9 @@
 import { describe, expect, test } from 'vitest';
 import { filesOf } from '../../../../src/app/files/index.ts';
 import { generateKey, issueToken, open } from '../../../../src/index.ts';
-import { contentsOf, digestOf, digestOfBlob } from '../../../support/files.ts';
-import { startProxy } from '../../../support/proxy.ts';
-import { buildRelease, hasRelease } from '../../../support/released.ts';
+import { contentsOf, digestOf, digestOfBlob } from '../../../support/features/files.ts';
+import { startProxy } from '../../../support/network/proxy.ts';
+import { buildRelease, hasRelease } from '../../../support/releases/released.ts';
 import { afterEachTidy, later, until } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -4,9 +4,9 @@ import { Client } from '../../../../src/api/client/index.ts';
 import { filesOf } from '../../../../src/app/files/index.ts';
 import { generateKey, issueToken, type OpenOptions, type open, type Store } from '../../../../src/index.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { contentsOf, digestOf, digestOfBlob, fileRecordsIn } from '../../../support/files.ts';
-import { buildRelease, hasRelease } from '../../../support/released.ts';
-import { allSettled, openMember, PATIENT, spacesOption } from '../../../support/spaces.ts';
+import { contentsOf, digestOf, digestOfBlob, fileRecordsIn } from '../../../support/features/files.ts';
+import { buildRelease, hasRelease } from '../../../support/releases/released.ts';
+import { allSettled, openMember, PATIENT, spacesOption } from '../../../support/features/spaces.ts';
 import { afterEachTidy, later, openStore, until } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -1,5 +1,5 @@
 /**
- * Compares undo on two leaves of a real member with its model (test/support/undo-model.ts), on short stories. After
+ * Compares undo on two leaves of a real member with its model (test/support/features/undo-model.ts), on short stories. After
  * a story, both users undo everything. The row, and whether a call writes, must be as in the model after every action.
  */
 import 'fake-indexeddb/auto';
@@ -14,8 +14,8 @@ import { sourceOf, type StepListener } from '../../../../src/app/live/source.ts'
 import { open as openPage } from '../../../../src/browser/open.ts';
 import { generateKey, issueToken, type Store } from '../../../../src/index.ts';
 import { EFFORT, SEED } from '../../../support/effort.ts';
-import { openLeaf, openMember } from '../../../support/files.ts';
-import { fakeLocalStorage } from '../../../support/local-storage.ts';
+import { openLeaf, openMember } from '../../../support/features/files.ts';
+import { fakeLocalStorage } from '../../../support/browser/local-storage.ts';
 import { afterEachTidy, later } from '../../../support/stores.ts';
 import {
   type Action,
@@ -25,7 +25,7 @@ import {
   textOf,
   UndoModel,
   type User,
-} from '../../../support/undo-model.ts';
+} from '../../../support/features/undo-model.ts';
 
 Object.assign(globalThis, { localStorage: fakeLocalStorage(), WebSocket });
 afterEachTidy();

@@ -21,9 +21,9 @@ import { Node } from '../../../../src/runtime/node/node.ts';
 import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { runs } from '../../../support/effort.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { openLeaf, openProxied } from '../../../support/files.ts';
-import { fakeLocalStorage } from '../../../support/local-storage.ts';
-import { spacesOption } from '../../../support/spaces.ts';
+import { openLeaf, openProxied } from '../../../support/features/files.ts';
+import { fakeLocalStorage } from '../../../support/browser/local-storage.ts';
+import { spacesOption } from '../../../support/features/spaces.ts';
 import { afterEachTidy, later, openStore, QUICK, temporaryDir, until } from '../../../support/stores.ts';
 
 Object.assign(globalThis, { localStorage: fakeLocalStorage(), WebSocket });
@@ -164,7 +164,7 @@ describe.each(Object.keys(DEVICES) as Device[])('on %s', { timeout: 120_000 }, (
       const states = [shown()];
       let at = 0;
       const undoAll = steps.map(() => ({ what: 'undo', pick: 0, isRefused: false }));
-      /** A second refusal gives a step up, and leaves a state that was never shown. support/undo-model.ts covers that. */
+      /** A second refusal gives a step up, and leaves a state that was never shown. support/features/undo-model.ts covers that. */
       const refusedOnce = new Set<string>();
       for (const { what, pick, ...step } of [...steps, ...undoAll]) {
         const isRevert = what === 'undo' || what === 'redo';

@@ -5,9 +5,9 @@ import { beforeAll, describe, expect, test } from 'vitest';
 import type { mirror } from '../../../../src/app/mirror/index.ts';
 import { open, restore } from '../../../../src/index.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { QUIET, startMirror, withPostgres } from '../../../support/mirror.ts';
-import { hasPostgres } from '../../../support/postgres.ts';
-import { buildRelease, hasRelease } from '../../../support/released.ts';
+import { QUIET, startMirror, withPostgres } from '../../../support/servers/mirror.ts';
+import { hasPostgres } from '../../../support/servers/postgres.ts';
+import { buildRelease, hasRelease } from '../../../support/releases/released.ts';
 import { afterEachTidy, later, temporaryDir } from '../../../support/stores.ts';
 
 afterEachTidy();

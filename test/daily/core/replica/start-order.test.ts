@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { MemoryStore } from '../../../../crdts/ordered/memory.ts';
 import type { LinkId, Role } from '../../../../src/core/protocol/terms.ts';
 import { runs } from '../../../support/effort.ts';
-import { type Sent, type WireNode, World } from '../../../support/wire.ts';
+import { type Sent, type WireNode, World } from '../../../support/replicas/wire.ts';
 
 /** Longer than a member waits before it founds a cluster. */
 const LONG_MS = 6_000;

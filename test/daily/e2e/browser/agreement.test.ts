@@ -1,9 +1,9 @@
 /** Agreement in Chromium, with the minified page bundle and encrypted connections. */
 import { expect, test } from 'vitest';
 import { generateKey, type OpenOptions, type Store } from '../../../../src/index.ts';
-import { findBrowser, openTab, Profile, serveSite, type Tab } from '../../../support/browser.ts';
+import { findBrowser, openTab, Profile, serveSite, type Tab } from '../../../support/browser/browser.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { openLeaf, openProxied } from '../../../support/files.ts';
+import { openLeaf, openProxied } from '../../../support/features/files.ts';
 import { afterEachTidy, later, temporaryDir } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -4,8 +4,8 @@
 import { afterEach, describe, expect, test } from 'vitest';
 import type { OpenOptions, Store } from '../../../../src/index.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { findWholeBrowser, serveSite, type Site } from '../../../support/browser.ts';
-import { RawChromium, type RawTab } from '../../../support/devtools.ts';
+import { findWholeBrowser, serveSite, type Site } from '../../../support/browser/browser.ts';
+import { RawChromium, type RawTab } from '../../../support/browser/devtools.ts';
 import { isThorough } from '../../../support/effort.ts';
 
 const undo: (() => unknown)[] = [];

@@ -8,7 +8,7 @@ import { afterEach, expect, test } from 'vitest';
 import type { HearsayProvider } from '../../../../src/app/documents/yjs.ts';
 import { generateKey, open } from '../../../../src/index.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { findBrowser, openTab, Profile, serveSite, type Tab } from '../../../support/browser.ts';
+import { findBrowser, openTab, Profile, serveSite, type Tab } from '../../../support/browser/browser.ts';
 
 const undo: (() => unknown)[] = [];
 afterEach(async () => {
@@ -27,7 +27,7 @@ declare const view: {
 async function appScript(): Promise<string> {
   const { outputFiles } = await build({
     absWorkingDir: fileURLToPath(new URL('../../../..', import.meta.url)),
-    entryPoints: ['test/support/editor-page.ts'],
+    entryPoints: ['test/support/browser/editor-page.ts'],
     bundle: true,
     write: false,
     format: 'esm',

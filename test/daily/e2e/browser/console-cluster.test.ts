@@ -1,7 +1,7 @@
 /** The Cluster page and the demo panel in Chromium, on the three real members of the demo. */
 import { expect, test } from 'vitest';
-import { consoleBrowser, hasChromium, openNode, PHONE } from '../../../support/console.ts';
-import { openDemo } from '../../../support/demo.ts';
+import { consoleBrowser, hasChromium, openNode, PHONE } from '../../../support/browser/console.ts';
+import { openDemo } from '../../../support/processes/demo.ts';
 import { temporaryDir, until } from '../../../support/stores.ts';
 
 const browser = consoleBrowser();

@@ -11,7 +11,7 @@ import {
   stock,
   storedAs,
 } from '../../../../src/app/collections/index.ts';
-import { consoleBrowser, hasChromium, openNode } from '../../../support/console.ts';
+import { consoleBrowser, hasChromium, openNode } from '../../../support/browser/console.ts';
 
 const browser = consoleBrowser();
 const poll = <T>(read: () => T) => expect.poll(read, { timeout: 20_000, interval: 20 });

@@ -1,7 +1,7 @@
 /** Stocks in the console, in Chromium. */
 import { expect, test } from 'vitest';
-import { consoleBrowser, hasChromium } from '../../../support/console.ts';
-import { sellUnseen, shopWithLostMember } from '../../../support/stock-cluster.ts';
+import { consoleBrowser, hasChromium } from '../../../support/browser/console.ts';
+import { sellUnseen, shopWithLostMember } from '../../../support/features/stock-cluster.ts';
 
 const browser = consoleBrowser();
 const poll = <T>(read: () => T) => expect.poll(read, { timeout: 20_000, interval: 20 });

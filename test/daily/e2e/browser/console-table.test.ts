@@ -6,11 +6,11 @@ import { describe, expect, test } from 'vitest';
 import { fromByteString, toByteString } from '../../../../crdts/encoding/bytes.ts';
 import { collection, counter, defineCollection, field, rowRules, set } from '../../../../src/app/collections/index.ts';
 import { generateKey, type Store } from '../../../../src/index.ts';
-import { run } from '../../../support/cli-process.ts';
-import { consoleBrowser, hasChromium, openNode, PHONE, urlOf } from '../../../support/console.ts';
-import { FaultStorage } from '../../../support/fault-storage.ts';
-import { startProxy } from '../../../support/proxy.ts';
-import { openMember } from '../../../support/spaces.ts';
+import { run } from '../../../support/processes/cli-process.ts';
+import { consoleBrowser, hasChromium, openNode, PHONE, urlOf } from '../../../support/browser/console.ts';
+import { FaultStorage } from '../../../support/storage/fault-storage.ts';
+import { startProxy } from '../../../support/network/proxy.ts';
+import { openMember } from '../../../support/features/spaces.ts';
 import { later, openStore } from '../../../support/stores.ts';
 
 const browser = consoleBrowser();

@@ -1,8 +1,8 @@
 /** The console's Why page in Chromium, on two real nodes whose link is cut and restored. */
 import { describe, expect, test } from 'vitest';
 import { generateKey } from '../../../../src/index.ts';
-import { consoleBrowser, hasChromium, openNode } from '../../../support/console.ts';
-import { startProxy } from '../../../support/proxy.ts';
+import { consoleBrowser, hasChromium, openNode } from '../../../support/browser/console.ts';
+import { startProxy } from '../../../support/network/proxy.ts';
 import { later, openStore } from '../../../support/stores.ts';
 
 const browser = consoleBrowser();

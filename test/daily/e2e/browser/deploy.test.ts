@@ -3,8 +3,8 @@ import type { Page } from 'playwright-core';
 import { describe, expect, test } from 'vitest';
 import type { filesOf } from '../../../../src/app/files/index.ts';
 import { issueToken, type OpenOptions, type Space, type Store } from '../../../../src/index.ts';
-import { consoleBrowser } from '../../../support/console.ts';
-import { deploy, filesPage, hasCaddy, hasNginx, VISIT } from '../../../support/deployment.ts';
+import { consoleBrowser } from '../../../support/browser/console.ts';
+import { deploy, filesPage, hasCaddy, hasNginx, VISIT } from '../../../support/servers/deployment.ts';
 import { eventually } from '../../../support/eventually.ts';
 
 const browser = consoleBrowser();

@@ -5,13 +5,13 @@
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { Client } from '../../../../src/api/client/index.ts';
-import { installApp, manifestOf, npmRun } from '../../../support/apps.ts';
-import { LAN_ADDRESS, run, startNode } from '../../../support/cli-process.ts';
-import { hasCaddy, startRecipe } from '../../../support/deployment.ts';
+import { installApp, manifestOf, npmRun } from '../../../support/templates/apps.ts';
+import { LAN_ADDRESS, run, startNode } from '../../../support/processes/cli-process.ts';
+import { hasCaddy, startRecipe } from '../../../support/servers/deployment.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { freePort } from '../../../support/ports.ts';
+import { freePort } from '../../../support/network/ports.ts';
 import { afterEachTidy, codeOf, later, temporaryDir } from '../../../support/stores.ts';
-import { TeamUser } from '../../../support/team-user.ts';
+import { TeamUser } from '../../../support/templates/team-user.ts';
 
 afterEachTidy();
 

@@ -3,7 +3,7 @@ import type { BrowserContext, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type * as Hearsay from '../../../../src/index.ts';
 import { generateKey } from '../../../../src/index.ts';
-import { findBrowser, Profile, serveSite, type Site } from '../../../support/browser.ts';
+import { findBrowser, Profile, serveSite, type Site } from '../../../support/browser/browser.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { afterEachTidy, later, openStore } from '../../../support/stores.ts';
 

@@ -6,10 +6,10 @@ import { fileURLToPath } from 'node:url';
 import { build } from 'vite';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { offline } from '../../../../src/app/vite/index.ts';
-import type { Tab } from '../../../support/browser.ts';
-import { BROWSERS } from '../../../support/browsers.ts';
+import type { Tab } from '../../../support/browser/browser.ts';
+import { BROWSERS } from '../../../support/browser/browsers.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { startHost, writeFiles } from '../../../support/static-host.ts';
+import { startHost, writeFiles } from '../../../support/browser/static-host.ts';
 import { afterEachTidy, later } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -10,7 +10,7 @@ import { build } from 'vite';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { offline } from '../../../../src/app/vite/index.ts';
 import { PAGE_TIMEOUT_MS } from '../../../../src/api/http/static/service-worker.ts';
-import { findBrowser, Profile } from '../../../support/browser.ts';
+import { findBrowser, Profile } from '../../../support/browser/browser.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { afterEachTidy, later } from '../../../support/stores.ts';
 

@@ -6,12 +6,12 @@ import type { Page } from 'playwright-core';
 import { expect, test } from 'vitest';
 import { Client } from '../../../../src/api/client/index.ts';
 import { generateKey, type OpenOptions, type Store } from '../../../../src/index.ts';
-import { serveSite } from '../../../support/browser.ts';
-import { run, startNode } from '../../../support/cli-process.ts';
-import { consoleBrowser, hasChromium } from '../../../support/console.ts';
+import { serveSite } from '../../../support/browser/browser.ts';
+import { run, startNode } from '../../../support/processes/cli-process.ts';
+import { consoleBrowser, hasChromium } from '../../../support/browser/console.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { startProvider, type TestProvider } from '../../../support/oidc-provider.ts';
-import { startNginx } from '../../../support/reverse-proxies.ts';
+import { startProvider, type TestProvider } from '../../../support/servers/oidc-provider.ts';
+import { startNginx } from '../../../support/servers/reverse-proxies.ts';
 import { later, temporaryDir } from '../../../support/stores.ts';
 import { findTool } from '../../../support/tools.ts';
 

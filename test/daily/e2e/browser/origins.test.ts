@@ -6,9 +6,9 @@ import { build } from 'esbuild';
 import { describe, expect, test } from 'vitest';
 import { filesOf } from '../../../../src/app/files/index.ts';
 import { generateKey, issueToken, type OpenOptions, type Store } from '../../../../src/index.ts';
-import { findBrowser, openTab, Profile } from '../../../support/browser.ts';
+import { findBrowser, openTab, Profile } from '../../../support/browser/browser.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { openCluster, openMember } from '../../../support/spaces.ts';
+import { openCluster, openMember } from '../../../support/features/spaces.ts';
 import { afterEachTidy, later, temporaryDir } from '../../../support/stores.ts';
 
 afterEachTidy();
@@ -24,7 +24,7 @@ const command = findBrowser();
 async function appDir(): Promise<string> {
   const dir = temporaryDir();
   writeFileSync(join(dir, 'index.html'), '<!doctype html><meta charset=utf-8><script src=app.js></script>');
-  const entry = fileURLToPath(new URL('../../../support/files-page.ts', import.meta.url));
+  const entry = fileURLToPath(new URL('../../../support/browser/files-page.ts', import.meta.url));
   await build({ entryPoints: [entry], bundle: true, target: 'es2022', outfile: join(dir, 'app.js') });
   return dir;
 }

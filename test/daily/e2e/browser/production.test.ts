@@ -12,15 +12,15 @@ import { json } from 'node:stream/consumers';
 import { promisify } from 'node:util';
 import { assert, expect, onTestFailed, test } from 'vitest';
 import { Client } from '../../../../src/api/client/index.ts';
-import { appEnvironment, installApp, VITE } from '../../../support/apps.ts';
-import { run, Running } from '../../../support/cli-process.ts';
-import { type DeployedMember, deploy, hasCaddy } from '../../../support/deployment.ts';
+import { appEnvironment, installApp, VITE } from '../../../support/templates/apps.ts';
+import { run, Running } from '../../../support/processes/cli-process.ts';
+import { type DeployedMember, deploy, hasCaddy } from '../../../support/servers/deployment.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { startProvider } from '../../../support/oidc-provider.ts';
-import { repository } from '../../../support/package.ts';
-import { hasPostgres, startPostgres } from '../../../support/postgres.ts';
+import { startProvider } from '../../../support/servers/oidc-provider.ts';
+import { repository } from '../../../support/templates/package.ts';
+import { hasPostgres, startPostgres } from '../../../support/servers/postgres.ts';
 import { afterEachTidy, later, temporaryDir } from '../../../support/stores.ts';
-import { type ShownTask, TeamUser } from '../../../support/team-user.ts';
+import { type ShownTask, TeamUser } from '../../../support/templates/team-user.ts';
 
 afterEachTidy();
 

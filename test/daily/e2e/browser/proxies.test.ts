@@ -3,12 +3,12 @@ import type { Page } from 'playwright-core';
 import { describe, expect, test } from 'vitest';
 import { filesOf } from '../../../../src/app/files/index.ts';
 import { generateKey, type OpenOptions, type Store } from '../../../../src/index.ts';
-import { consoleBrowser, openNode } from '../../../support/console.ts';
-import { filesPage, hasCaddy, hasNginx, startRecipe, TLS, VISIT } from '../../../support/deployment.ts';
+import { consoleBrowser, openNode } from '../../../support/browser/console.ts';
+import { filesPage, hasCaddy, hasNginx, startRecipe, TLS, VISIT } from '../../../support/servers/deployment.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { contentsOf, digestOf, digestOfBlob } from '../../../support/files.ts';
-import { startProxy } from '../../../support/proxy.ts';
-import { type ReverseProxy, startNginx } from '../../../support/reverse-proxies.ts';
+import { contentsOf, digestOf, digestOfBlob } from '../../../support/features/files.ts';
+import { startProxy } from '../../../support/network/proxy.ts';
+import { type ReverseProxy, startNginx } from '../../../support/servers/reverse-proxies.ts';
 import { later, temporaryDir } from '../../../support/stores.ts';
 
 const browser = consoleBrowser();

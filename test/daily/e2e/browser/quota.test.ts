@@ -3,10 +3,10 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { generateKey, issueToken, type open, type Store } from '../../../../src/index.ts';
-import { findWholeBrowser, Profile } from '../../../support/browser.ts';
+import { findWholeBrowser, Profile } from '../../../support/browser/browser.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { excuse } from '../../../support/excuses.ts';
-import { openMember } from '../../../support/files.ts';
+import { excuse } from '../../../support/test-app/excuses.ts';
+import { openMember } from '../../../support/features/files.ts';
 import { afterEachTidy, later, temporaryDir } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -2,12 +2,12 @@
 import { describe, expect, test } from 'vitest';
 import { collection } from '../../../../src/app/collections/index.ts';
 import { generateKey, issueToken } from '../../../../src/index.ts';
-import type { App } from '../../../support/across-page.tsx';
-import { findBrowser } from '../../../support/browser.ts';
+import type { App } from '../../../support/browser/across-page.tsx';
+import { findBrowser } from '../../../support/browser/browser.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { openMember } from '../../../support/files.ts';
-import { tasks } from '../../../support/react-app.tsx';
-import { bundledSite } from '../../../support/bundled-site.ts';
+import { openMember } from '../../../support/features/files.ts';
+import { tasks } from '../../../support/browser/react-app.tsx';
+import { bundledSite } from '../../../support/browser/bundled-site.ts';
 import { afterEachTidy } from '../../../support/stores.ts';
 
 afterEachTidy();
@@ -16,7 +16,7 @@ afterEachTidy();
 declare const app: App;
 
 describe.skipIf(findBrowser() === undefined)('useQueryAcross', () => {
-  const site = bundledSite('test/support/across-page.tsx', {});
+  const site = bundledSite('test/support/browser/across-page.tsx', {});
 
   test('it follows a changing list, opens each space once, and lists those that it cannot open', async () => {
     const key = generateKey();

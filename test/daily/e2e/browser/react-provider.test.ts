@@ -2,12 +2,12 @@
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { findBrowser } from '../../../support/browser.ts';
+import { findBrowser } from '../../../support/browser/browser.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { repository } from '../../../support/package.ts';
-import { bundledSite } from '../../../support/bundled-site.ts';
+import { repository } from '../../../support/templates/package.ts';
+import { bundledSite } from '../../../support/browser/bundled-site.ts';
 import { afterEachTidy } from '../../../support/stores.ts';
-import type { App, Scene } from '../../../support/suspense-page.tsx';
+import type { App, Scene } from '../../../support/browser/suspense-page.tsx';
 
 afterEachTidy();
 
@@ -20,7 +20,7 @@ const hasActivity = 'Activity' in createRequire(import.meta.url)(join(modules, '
 
 describe.skipIf(command === undefined)('StoreProvider', () => {
   const alias = { react: join(modules, 'react'), 'react-dom': join(modules, 'react-dom') };
-  const site = bundledSite('test/support/suspense-page.tsx', { alias });
+  const site = bundledSite('test/support/browser/suspense-page.tsx', { alias });
   let pageCount = 0;
 
   async function start(first: Scene | null) {

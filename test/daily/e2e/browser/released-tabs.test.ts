@@ -6,10 +6,10 @@ import { build } from 'esbuild';
 import type { Page } from 'playwright-core';
 import { describe, expect, test } from 'vitest';
 import type { open, Store } from '../../../../src/index.ts';
-import { findBrowser, findWholeBrowser, Profile, serveSite, type Tab } from '../../../support/browser.ts';
-import { RawChromium, type RawTab } from '../../../support/devtools.ts';
+import { findBrowser, findWholeBrowser, Profile, serveSite, type Tab } from '../../../support/browser/browser.ts';
+import { RawChromium, type RawTab } from '../../../support/browser/devtools.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { extractRelease, hasRelease, type Version } from '../../../support/released.ts';
+import { extractRelease, hasRelease, type Version } from '../../../support/releases/released.ts';
 import { afterEachTidy, later, temporaryDir } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -4,10 +4,10 @@ import { build } from 'esbuild';
 import { describe, expect, test } from 'vitest';
 import type { HearsayProvider } from '../../../../src/app/documents/yjs.ts';
 import { generateKey, open } from '../../../../src/index.ts';
-import { findBrowser, openTab, Profile, serveSite, type Tab } from '../../../support/browser.ts';
+import { findBrowser, openTab, Profile, serveSite, type Tab } from '../../../support/browser/browser.ts';
 import { isThorough } from '../../../support/effort.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { type Line, startProxy } from '../../../support/proxy.ts';
+import { type Line, startProxy } from '../../../support/network/proxy.ts';
 import { afterEachTidy, later } from '../../../support/stores.ts';
 
 afterEachTidy();
@@ -23,7 +23,7 @@ const command = findBrowser();
 async function start(page: string, line?: Line) {
   const { outputFiles } = await build({
     absWorkingDir: fileURLToPath(new URL('../../../..', import.meta.url)),
-    entryPoints: [`test/support/${page}`],
+    entryPoints: [`test/support/browser/${page}`],
     bundle: true,
     write: false,
     format: 'esm',

@@ -2,9 +2,9 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { installApp, startDev } from '../../../support/apps.ts';
-import { findBrowser, Profile } from '../../../support/browser.ts';
-import { run } from '../../../support/cli-process.ts';
+import { installApp, startDev } from '../../../support/templates/apps.ts';
+import { findBrowser, Profile } from '../../../support/browser/browser.ts';
+import { run } from '../../../support/processes/cli-process.ts';
 import { afterEachTidy, later, temporaryDir } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -14,13 +14,13 @@ import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import manifest from '../../../../package.json' with { type: 'json' };
 import { collection, defineCollection } from '../../../../src/app/collections/index.ts';
 import { generateKey } from '../../../../src/index.ts';
-import { appEnvironment } from '../../../support/apps.ts';
-import { findBrowser, Profile, removed } from '../../../support/browser.ts';
+import { appEnvironment } from '../../../support/templates/apps.ts';
+import { findBrowser, Profile, removed } from '../../../support/browser/browser.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { sectionOf } from '../../../support/markdown.ts';
-import { install, repository } from '../../../support/package.ts';
-import { freePort } from '../../../support/ports.ts';
-import { type Proxy, startProxy } from '../../../support/proxy.ts';
+import { sectionOf } from '../../../support/reference/markdown.ts';
+import { install, repository } from '../../../support/templates/package.ts';
+import { freePort } from '../../../support/network/ports.ts';
+import { type Proxy, startProxy } from '../../../support/network/proxy.ts';
 import { afterEachTidy, later, openStore } from '../../../support/stores.ts';
 import { needs } from '../../../support/tools.ts';
 

@@ -8,12 +8,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { generateKey } from '../../../../src/index.ts';
-import { removed } from '../../../support/browser.ts';
-import { LanMember } from '../../../support/lan-member.ts';
-import { Lan } from '../../../support/lan.ts';
-import { mkcert } from '../../../support/mkcert.ts';
-import { canRunTablets, Tablet } from '../../../support/tablet.ts';
-import { newShop, Till } from '../../../support/till.ts';
+import { removed } from '../../../support/browser/browser.ts';
+import { LanMember } from '../../../support/network/lan-member.ts';
+import { Lan } from '../../../support/network/lan.ts';
+import { mkcert } from '../../../support/network/mkcert.ts';
+import { canRunTablets, Tablet } from '../../../support/browser/tablet.ts';
+import { newShop, Till } from '../../../support/templates/till.ts';
 
 /** From the template's files. Only the tickets are strict. */
 const LOADED = { ticket: 3, cup: 24, honey: 12 };

@@ -7,15 +7,15 @@ import { expect, test } from 'vitest';
 import { collection } from '../../../../src/app/collections/index.ts';
 import { offline } from '../../../../src/app/vite/index.ts';
 import { generateKey, issueToken, type open, type Space, type Store } from '../../../../src/index.ts';
-import { findBrowser, Profile } from '../../../support/browser.ts';
+import { findBrowser, Profile } from '../../../support/browser/browser.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { openMember, openProxied } from '../../../support/files.ts';
-import { repository } from '../../../support/package.ts';
-import { startProxy } from '../../../support/proxy.ts';
-import { tasks } from '../../../support/react-app.tsx';
-import { openHiddenCluster } from '../../../support/spaces.ts';
+import { openMember, openProxied } from '../../../support/features/files.ts';
+import { repository } from '../../../support/templates/package.ts';
+import { startProxy } from '../../../support/network/proxy.ts';
+import { tasks } from '../../../support/browser/react-app.tsx';
+import { openHiddenCluster } from '../../../support/features/spaces.ts';
 import { afterEachTidy, later, temporaryDir, until } from '../../../support/stores.ts';
-import type { App } from '../../../support/teams-page.tsx';
+import type { App } from '../../../support/browser/teams-page.tsx';
 
 afterEachTidy();
 
@@ -32,7 +32,7 @@ async function buildApp(): Promise<string> {
   );
   writeFileSync(
     join(root, 'main.js'),
-    `import { start } from ${JSON.stringify(join(repository, 'test/support/teams-page.tsx'))};\nstart();`,
+    `import { start } from ${JSON.stringify(join(repository, 'test/support/browser/teams-page.tsx'))};\nstart();`,
   );
   await build({
     root,

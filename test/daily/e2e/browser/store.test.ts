@@ -8,8 +8,8 @@ import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest';
 import { generateKey, open, type OpenOptions, type Store } from '../../../../src/index.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { NEXT, openTab, serveSite, type Site, type Tab } from '../../../support/browser.ts';
-import { BROWSERS } from '../../../support/browsers.ts';
+import { NEXT, openTab, serveSite, type Site, type Tab } from '../../../support/browser/browser.ts';
+import { BROWSERS } from '../../../support/browser/browsers.ts';
 import { isThorough } from '../../../support/effort.ts';
 
 const undo: (() => unknown)[] = [];

@@ -6,9 +6,9 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import type { Page } from 'playwright-core';
 import { describe, expect, test } from 'vitest';
-import { findBrowser, Profile } from '../../../support/browser.ts';
+import { findBrowser, Profile } from '../../../support/browser/browser.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { startHost, writeFiles } from '../../../support/static-host.ts';
+import { startHost, writeFiles } from '../../../support/browser/static-host.ts';
 import { afterEachTidy, later, temporaryDir } from '../../../support/stores.ts';
 
 afterEachTidy();

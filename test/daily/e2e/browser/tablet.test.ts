@@ -8,11 +8,11 @@ import { join } from 'node:path';
 import type { Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { generateKey } from '../../../../src/index.ts';
-import { removed } from '../../../support/browser.ts';
-import { LanMember } from '../../../support/lan-member.ts';
-import { Lan } from '../../../support/lan.ts';
-import { mkcert } from '../../../support/mkcert.ts';
-import { canRunTablets, Tablet } from '../../../support/tablet.ts';
+import { removed } from '../../../support/browser/browser.ts';
+import { LanMember } from '../../../support/network/lan-member.ts';
+import { Lan } from '../../../support/network/lan.ts';
+import { mkcert } from '../../../support/network/mkcert.ts';
+import { canRunTablets, Tablet } from '../../../support/browser/tablet.ts';
 
 const APP_URL = 'https://shop.local:7717/';
 

@@ -1,12 +1,12 @@
 /** The team template in Chromium, where offline work meets that of others: the same tag, a purged project, an emptied trash. */
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { installApp, npmRun } from '../../../support/apps.ts';
-import { run } from '../../../support/cli-process.ts';
-import { deploy, hasCaddy } from '../../../support/deployment.ts';
+import { installApp, npmRun } from '../../../support/templates/apps.ts';
+import { run } from '../../../support/processes/cli-process.ts';
+import { deploy, hasCaddy } from '../../../support/servers/deployment.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { afterEachTidy, temporaryDir } from '../../../support/stores.ts';
-import { TeamUser } from '../../../support/team-user.ts';
+import { TeamUser } from '../../../support/templates/team-user.ts';
 
 afterEachTidy();
 

@@ -4,12 +4,12 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { Client } from '../../../../src/api/client/index.ts';
 import { collection, defineCollection, set } from '../../../../src/app/collections/index.ts';
-import { installApp, npmRun } from '../../../support/apps.ts';
-import { run } from '../../../support/cli-process.ts';
-import { deploy, hasCaddy } from '../../../support/deployment.ts';
+import { installApp, npmRun } from '../../../support/templates/apps.ts';
+import { run } from '../../../support/processes/cli-process.ts';
+import { deploy, hasCaddy } from '../../../support/servers/deployment.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { afterEachTidy, temporaryDir } from '../../../support/stores.ts';
-import { TeamUser } from '../../../support/team-user.ts';
+import { TeamUser } from '../../../support/templates/team-user.ts';
 
 afterEachTidy();
 

@@ -12,14 +12,14 @@ import { chmodSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFile
 import { delimiter, join } from 'node:path';
 import { promisify } from 'node:util';
 import { assert, expect, test } from 'vitest';
-import { appEnvironment, installApp, manifestOf, VITE } from '../../../support/apps.ts';
-import { run } from '../../../support/cli-process.ts';
-import { deploy, type Deployment, hasCaddy } from '../../../support/deployment.ts';
+import { appEnvironment, installApp, manifestOf, VITE } from '../../../support/templates/apps.ts';
+import { run } from '../../../support/processes/cli-process.ts';
+import { deploy, type Deployment, hasCaddy } from '../../../support/servers/deployment.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { repository } from '../../../support/package.ts';
-import { freePort } from '../../../support/ports.ts';
+import { repository } from '../../../support/templates/package.ts';
+import { freePort } from '../../../support/network/ports.ts';
 import { afterEachTidy, later, temporaryDir } from '../../../support/stores.ts';
-import { TeamUser } from '../../../support/team-user.ts';
+import { TeamUser } from '../../../support/templates/team-user.ts';
 
 afterEachTidy();
 

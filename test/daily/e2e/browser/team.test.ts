@@ -5,12 +5,12 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import type { Locator, Page } from 'playwright-core';
 import { expect, test } from 'vitest';
-import { installApp, startDev } from '../../../support/apps.ts';
-import { findBrowser, Profile } from '../../../support/browser.ts';
-import { run } from '../../../support/cli-process.ts';
+import { installApp, startDev } from '../../../support/templates/apps.ts';
+import { findBrowser, Profile } from '../../../support/browser/browser.ts';
+import { run } from '../../../support/processes/cli-process.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { repository } from '../../../support/package.ts';
-import { startProxy } from '../../../support/proxy.ts';
+import { repository } from '../../../support/templates/package.ts';
+import { startProxy } from '../../../support/network/proxy.ts';
 import { afterEachTidy, later, temporaryDir } from '../../../support/stores.ts';
 
 afterEachTidy();

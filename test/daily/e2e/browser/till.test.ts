@@ -8,11 +8,11 @@ import { join } from 'node:path';
 import type { Browser } from 'playwright-core';
 import { describe, expect, test } from 'vitest';
 import { generateKey, type Store } from '../../../../src/index.ts';
-import { findBrowser, Profile } from '../../../support/browser.ts';
-import { run } from '../../../support/cli-process.ts';
+import { findBrowser, Profile } from '../../../support/browser/browser.ts';
+import { run } from '../../../support/processes/cli-process.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { afterEachTidy, later, openStore, temporaryDir } from '../../../support/stores.ts';
-import { load, newShop, Till } from '../../../support/till.ts';
+import { load, newShop, Till } from '../../../support/templates/till.ts';
 
 afterEachTidy();
 

@@ -3,9 +3,9 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { generateKey, type Store } from '../../../../src/index.ts';
-import { findBrowser, Profile } from '../../../support/browser.ts';
+import { findBrowser, Profile } from '../../../support/browser/browser.ts';
 import { afterEachTidy, later, openStore, temporaryDir } from '../../../support/stores.ts';
-import { load, newShop, Till } from '../../../support/till.ts';
+import { load, newShop, Till } from '../../../support/templates/till.ts';
 
 afterEachTidy();
 

@@ -5,9 +5,9 @@ import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import { Client } from '../../../../src/api/client/index.ts';
 import { generateKey } from '../../../../src/index.ts';
-import { certify } from '../../../support/authority.ts';
-import { run, startNode } from '../../../support/cli-process.ts';
-import { consoleBrowser, hasChromium, openNode, urlOf } from '../../../support/console.ts';
+import { certify } from '../../../support/network/authority.ts';
+import { run, startNode } from '../../../support/processes/cli-process.ts';
+import { consoleBrowser, hasChromium, openNode, urlOf } from '../../../support/browser/console.ts';
 import { later, openStore } from '../../../support/stores.ts';
 import { hasTool } from '../../../support/tools.ts';
 

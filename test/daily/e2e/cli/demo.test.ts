@@ -5,8 +5,8 @@ import { type IncomingMessage, request } from 'node:http';
 import { expect, test } from 'vitest';
 import { WebSocket } from 'ws';
 import { Client } from '../../../../src/api/client/index.ts';
-import { Running } from '../../../support/cli-process.ts';
-import { openDemo } from '../../../support/demo.ts';
+import { Running } from '../../../support/processes/cli-process.ts';
+import { openDemo } from '../../../support/processes/demo.ts';
 import { afterEachTidy, later } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -3,10 +3,10 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { Client } from '../../../../src/api/client/index.ts';
 import { generateKey } from '../../../../src/index.ts';
-import { run, Running, type StartedNode, startNode } from '../../../support/cli-process.ts';
+import { run, Running, type StartedNode, startNode } from '../../../support/processes/cli-process.ts';
 import { FEED_LIMITS } from '../../../../src/runtime/feed/member.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { startCaddy, startNginx } from '../../../support/reverse-proxies.ts';
+import { startCaddy, startNginx } from '../../../support/servers/reverse-proxies.ts';
 import { later, temporaryDir, tidy } from '../../../support/stores.ts';
 
 const nodes: StartedNode[] = [];

@@ -1,8 +1,8 @@
 /** `hearsay import` between this build and release 0.2.0, which knows no row items. */
 import { expect, test } from 'vitest';
 import { open } from '../../../../src/index.ts';
-import { run } from '../../../support/cli-process.ts';
-import { buildRelease, hasRelease } from '../../../support/released.ts';
+import { run } from '../../../support/processes/cli-process.ts';
+import { buildRelease, hasRelease } from '../../../support/releases/released.ts';
 import { afterEachTidy } from '../../../support/stores.ts';
 
 afterEachTidy();

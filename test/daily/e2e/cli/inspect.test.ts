@@ -12,7 +12,7 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 
 import { minus } from '../../../../bin/commands/clock.ts';
 import { dotText, placeText, timeText } from '../../../../bin/formats/records.ts';
 import { memoryStorage } from '../../../../src/platform/storage/memory.ts';
-import { type Outcome, pause, run, type StartedNode, startNode } from '../../../support/cli-process.ts';
+import { type Outcome, pause, run, type StartedNode, startNode } from '../../../support/processes/cli-process.ts';
 import { afterEachTidy, openStore } from '../../../support/stores.ts';
 
 afterEachTidy();

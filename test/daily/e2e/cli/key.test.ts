@@ -4,10 +4,10 @@ import { join } from 'node:path';
 import { expect, test, vi } from 'vitest';
 import type { Status } from '../../../../src/api/types/responses.ts';
 import { generateKey } from '../../../../src/index.ts';
-import { run, type StartedNode, startNode } from '../../../support/cli-process.ts';
-import { LanMember } from '../../../support/lan-member.ts';
-import { Lan, lanProblem } from '../../../support/lan.ts';
-import { mkcert } from '../../../support/mkcert.ts';
+import { run, type StartedNode, startNode } from '../../../support/processes/cli-process.ts';
+import { LanMember } from '../../../support/network/lan-member.ts';
+import { Lan, lanProblem } from '../../../support/network/lan.ts';
+import { mkcert } from '../../../support/network/mkcert.ts';
 import { afterEachTidy, later, temporaryDir } from '../../../support/stores.ts';
 import { hasTool, needs } from '../../../support/tools.ts';
 

@@ -4,10 +4,10 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { defineCollection, schemaRule, stock } from '../../../../src/app/collections/index.ts';
 import type { Store } from '../../../../src/index.ts';
-import { run } from '../../../support/cli-process.ts';
+import { run } from '../../../support/processes/cli-process.ts';
 import { collect } from '../../../support/collect.ts';
-import { openMember } from '../../../support/spaces.ts';
-import { sellUnseen, shopWithLostMember } from '../../../support/stock-cluster.ts';
+import { openMember } from '../../../support/features/spaces.ts';
+import { sellUnseen, shopWithLostMember } from '../../../support/features/stock-cluster.ts';
 import { afterEachTidy, openStore, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();

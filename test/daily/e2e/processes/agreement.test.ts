@@ -6,9 +6,15 @@
 import { cpSync, lstatSync, rmSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { eventually } from '../../../support/eventually.ts';
-import type { Event } from '../../../support/member-child.ts';
-import { type Member, OLDER_RELEASE, olderBuild, THIS_BUILD, wireMembers } from '../../../support/member-processes.ts';
-import { hasRelease } from '../../../support/released.ts';
+import type { Event } from '../../../support/processes/member-child.ts';
+import {
+  type Member,
+  OLDER_RELEASE,
+  olderBuild,
+  THIS_BUILD,
+  wireMembers,
+} from '../../../support/processes/member-processes.ts';
+import { hasRelease } from '../../../support/releases/released.ts';
 import { afterEachTidy, temporaryDir } from '../../../support/stores.ts';
 
 afterEachTidy();

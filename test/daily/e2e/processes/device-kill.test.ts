@@ -3,8 +3,8 @@ import { spawnSync } from 'node:child_process';
 import { expect, test } from 'vitest';
 import { generateKey, issueToken, type Store } from '../../../../src/index.ts';
 import { spaceDirectories } from '../../../../src/platform/storage/lmdb/space-directories.ts';
-import { compileChild } from '../../../support/compile-child.ts';
-import { openCluster } from '../../../support/spaces.ts';
+import { compileChild } from '../../../support/processes/compile-child.ts';
+import { openCluster } from '../../../support/features/spaces.ts';
 import { afterEachTidy, openStore, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();

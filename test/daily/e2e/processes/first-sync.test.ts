@@ -2,10 +2,10 @@
 import { expect, test } from 'vitest';
 import type { Message } from '../../../../src/core/protocol/messages.ts';
 import { generateKey, issueToken, type Space, type Store, type StoreStatus } from '../../../../src/index.ts';
-import { run, startNode } from '../../../support/cli-process.ts';
-import { openCluster } from '../../../support/spaces.ts';
+import { run, startNode } from '../../../support/processes/cli-process.ts';
+import { openCluster } from '../../../support/features/spaces.ts';
 import { afterEachTidy, later, openStore, temporaryDir, until } from '../../../support/stores.ts';
-import { startDeadEnd, startValve } from '../../../support/valve.ts';
+import { startDeadEnd, startValve } from '../../../support/network/valve.ts';
 
 afterEachTidy();
 

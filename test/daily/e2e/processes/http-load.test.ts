@@ -13,8 +13,8 @@ import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { isThorough } from '../../../support/effort.ts';
-import { ON_BUNDLE } from '../../../support/compile-child.ts';
-import type { Memory, Order } from '../../../support/http-child.ts';
+import { ON_BUNDLE } from '../../../support/processes/compile-child.ts';
+import type { Memory, Order } from '../../../support/processes/http-child.ts';
 
 const MB = 2 ** 20;
 
@@ -25,7 +25,7 @@ let url: URL;
 beforeAll(async () => {
   dir = mkdtempSync(join(tmpdir(), 'hearsay-load-'));
   const outfile = join(dir, 'http-child.mjs');
-  const entryPoint = fileURLToPath(new URL('../../../support/http-child.ts', import.meta.url));
+  const entryPoint = fileURLToPath(new URL('../../../support/processes/http-child.ts', import.meta.url));
   const format = { bundle: true, platform: 'node', format: 'esm', target: 'node20', packages: 'external' } as const;
   await build({ entryPoints: [entryPoint], outfile, plugins: [ON_BUNDLE], ...format });
   symlinkSync(

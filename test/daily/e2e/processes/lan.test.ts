@@ -1,5 +1,5 @@
 /**
- * Real processes on a LAN of network namespaces (support/lan.ts), with faults of links, packets, processes, disks and
+ * Real processes on a LAN of network namespaces (support/network/lan.ts), with faults of links, packets, processes, disks and
  * wall clocks during writes. After each fault, no write that a majority acknowledged is lost, and all clocks and
  * fingerprints are equal.
  *
@@ -14,9 +14,9 @@ import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { generateKey } from '../../../../src/index.ts';
-import { Lan, lanProblem } from '../../../support/lan.ts';
-import { ON_BUNDLE } from '../../../support/compile-child.ts';
-import type { tasks } from '../../../support/lan-child.ts';
+import { Lan, lanProblem } from '../../../support/network/lan.ts';
+import { ON_BUNDLE } from '../../../support/processes/compile-child.ts';
+import type { tasks } from '../../../support/processes/lan-child.ts';
 import { afterEachTidy, later, temporaryDir } from '../../../support/stores.ts';
 import { hasTool, needs } from '../../../support/tools.ts';
 
@@ -232,7 +232,7 @@ beforeAll(async () => {
   );
   compiled = join(dir, 'lan-child.mjs');
   await build({
-    entryPoints: [fileURLToPath(new URL('../../../support/lan-child.ts', import.meta.url))],
+    entryPoints: [fileURLToPath(new URL('../../../support/processes/lan-child.ts', import.meta.url))],
     plugins: [ON_BUNDLE],
     ...{ outfile: compiled, bundle: true, platform: 'node', format: 'esm', target: 'node20', packages: 'external' },
   });

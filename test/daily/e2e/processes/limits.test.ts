@@ -11,11 +11,11 @@ import { Clock } from '../../../../crdts/causality/clock.ts';
 import type { Actor } from '../../../../crdts/causality/dot.ts';
 import { BACKLOG_BYTES_MAX } from '../../../../src/core/sync/flow/send-queue.ts';
 import { encodeClock } from '../../../../src/core/sync/clocks/wire-clock.ts';
-import { ScriptedPeer } from '../../../support/scripted-peer.ts';
-import { type WireNode, World } from '../../../support/wire.ts';
+import { ScriptedPeer } from '../../../support/replicas/scripted-peer.ts';
+import { type WireNode, World } from '../../../support/replicas/wire.ts';
 
 const NONE = new Uint8Array(0);
-const CHILD = fileURLToPath(new URL('../../../support/limits-child.ts', import.meta.url));
+const CHILD = fileURLToPath(new URL('../../../support/processes/limits-child.ts', import.meta.url));
 
 /** Why links were closed, by what was sent on them. Fails when the process has not enough with `heapMib`. */
 async function closedBy(role: string, heapMib: number): Promise<Record<string, string | null>> {

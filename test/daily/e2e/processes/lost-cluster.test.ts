@@ -8,10 +8,10 @@ import { expect, test } from 'vitest';
 import { Client } from '../../../../src/api/client/index.ts';
 import type * as Hearsay from '../../../../src/index.ts';
 import { generateKey } from '../../../../src/index.ts';
-import { findBrowser, openTab, Profile, serveSite } from '../../../support/browser.ts';
-import { run, Running, type StartedNode, startNode } from '../../../support/cli-process.ts';
+import { findBrowser, openTab, Profile, serveSite } from '../../../support/browser/browser.ts';
+import { run, Running, type StartedNode, startNode } from '../../../support/processes/cli-process.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { buildRelease, hasRelease } from '../../../support/released.ts';
+import { buildRelease, hasRelease } from '../../../support/releases/released.ts';
 import { afterEachTidy, later, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -6,11 +6,17 @@ import { describe, expect, test } from 'vitest';
 import { Client } from '../../../../src/api/client/index.ts';
 import { collection, defineCollection } from '../../../../src/app/collections/index.ts';
 import { Random } from '../../../../src/testing/index.ts';
-import { run, Running, type RunningOptions, type StartedNode, startNode } from '../../../support/cli-process.ts';
+import {
+  run,
+  Running,
+  type RunningOptions,
+  type StartedNode,
+  startNode,
+} from '../../../support/processes/cli-process.ts';
 import { SEED } from '../../../support/effort.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { type Sql, withPostgres } from '../../../support/mirror.ts';
-import { hasPostgres } from '../../../support/postgres.ts';
+import { type Sql, withPostgres } from '../../../support/servers/mirror.ts';
+import { hasPostgres } from '../../../support/servers/postgres.ts';
 import { afterEachTidy, later, temporaryDir } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -2,13 +2,13 @@
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
 import { generateKey } from '../../../../src/index.ts';
-import { repository, run } from '../../../support/package.ts';
+import { repository, run } from '../../../support/templates/package.ts';
 import { afterEachTidy, openStore, temporaryDir } from '../../../support/stores.ts';
 import { findTool } from '../../../support/tools.ts';
 
 afterEachTidy();
 
-const CHILD = fileURLToPath(new URL('../../../support/runtime-child.mjs', import.meta.url));
+const CHILD = fileURLToPath(new URL('../../../support/processes/runtime-child.mjs', import.meta.url));
 
 test.for([
   { name: 'Node 22', program: findTool('node22'), args: [] },

@@ -16,8 +16,8 @@ import {
   olderBuild,
   THIS_BUILD,
   wireMembers,
-} from '../../../support/member-processes.ts';
-import { hasRelease } from '../../../support/released.ts';
+} from '../../../support/processes/member-processes.ts';
+import { hasRelease } from '../../../support/releases/released.ts';
 import { afterEachTidy, later } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -13,10 +13,10 @@ import { collection, defineCollection, ref } from '../../../../src/app/collectio
 import { filesOf } from '../../../../src/app/files/index.ts';
 import { undoHistory } from '../../../../src/app/live/index.ts';
 import { generateKey, type Space, type Value } from '../../../../src/index.ts';
-import { appEnvironment, installApp, VITE } from '../../../support/apps.ts';
-import { run, type StartedNode, startNode } from '../../../support/cli-process.ts';
+import { appEnvironment, installApp, VITE } from '../../../support/templates/apps.ts';
+import { run, type StartedNode, startNode } from '../../../support/processes/cli-process.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { startProvider, type TestProvider } from '../../../support/oidc-provider.ts';
+import { startProvider, type TestProvider } from '../../../support/servers/oidc-provider.ts';
 import { codeOf, later, openStore, temporaryDir, tidy } from '../../../support/stores.ts';
 
 /** Without the app's validators, as in a page that somebody has changed. */

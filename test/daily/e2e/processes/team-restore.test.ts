@@ -6,10 +6,10 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { Client } from '../../../../src/api/client/index.ts';
 import { collection, defineCollection, set } from '../../../../src/app/collections/index.ts';
 import { generateKey, issueToken, type Space, type Store } from '../../../../src/index.ts';
-import { appEnvironment, installApp, VITE } from '../../../support/apps.ts';
-import { run, startNode } from '../../../support/cli-process.ts';
+import { appEnvironment, installApp, VITE } from '../../../support/templates/apps.ts';
+import { run, startNode } from '../../../support/processes/cli-process.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { freePort } from '../../../support/ports.ts';
+import { freePort } from '../../../support/network/ports.ts';
 import { codeOf, later, openStore, temporaryDir, tidy } from '../../../support/stores.ts';
 
 const tasks = defineCollection('tasks', { title: '', author: '' }, { trash: { retentionMs: 86_400_000 } });

@@ -15,13 +15,13 @@ import { expiringKey } from '../../../../src/app/expiry/index.ts';
 import type * as Hearsay from '../../../../src/index.ts';
 import { generateKey, open, type OpenOptions, type Store } from '../../../../src/index.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { type Proxy, startProxy } from '../../../support/proxy.ts';
-import { buildRelease, hasRelease, VERSIONS } from '../../../support/released.ts';
-import { findingsInDir } from '../../../support/findings.ts';
+import { type Proxy, startProxy } from '../../../support/network/proxy.ts';
+import { buildRelease, hasRelease, VERSIONS } from '../../../support/releases/released.ts';
+import { findingsInDir } from '../../../support/storage/findings.ts';
 import { afterEachTidy, later, temporaryDir } from '../../../support/stores.ts';
-import type { tasks } from '../../../support/upgrade-child.ts';
-import { Features, FILE_PREFIX, votersNamed } from '../../../support/upgrade-features.ts';
-import { KIND_NAMES, type KindName, KINDS } from '../../../support/upgrade-writes.ts';
+import type { tasks } from '../../../support/processes/upgrade-child.ts';
+import { Features, FILE_PREFIX, votersNamed } from '../../../support/processes/upgrade-features.ts';
+import { KIND_NAMES, type KindName, KINDS } from '../../../support/processes/upgrade-writes.ts';
 
 afterEachTidy();
 
@@ -198,7 +198,7 @@ describe('a cluster of an earlier release', { timeout: 480_000 }, () => {
     const cache = fileURLToPath(new URL('../../../../node_modules/.cache/hearsay', import.meta.url));
     script = join(cache, String(process.pid), 'upgrade-child.mjs');
     mkdirSync(dirname(script), { recursive: true });
-    const entryPoint = fileURLToPath(new URL('../../../support/upgrade-child.ts', import.meta.url));
+    const entryPoint = fileURLToPath(new URL('../../../support/processes/upgrade-child.ts', import.meta.url));
     await build({
       ...{ entryPoints: [entryPoint], outfile: script, bundle: true, platform: 'node', format: 'esm' },
       target: 'node20',

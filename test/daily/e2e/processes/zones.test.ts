@@ -9,10 +9,10 @@ import { filesOf } from '../../../../src/app/files/index.ts';
 import { issueToken, type Space, type Store } from '../../../../src/index.ts';
 import { Random } from '../../../../src/testing/index.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { contentsOf, digestOf, digestOfBlob } from '../../../support/files.ts';
-import { KEY, type Member, THIS_BUILD, wireMembers } from '../../../support/member-processes.ts';
-import { PATIENT } from '../../../support/spaces.ts';
-import { findingsInDir } from '../../../support/findings.ts';
+import { contentsOf, digestOf, digestOfBlob } from '../../../support/features/files.ts';
+import { KEY, type Member, THIS_BUILD, wireMembers } from '../../../support/processes/member-processes.ts';
+import { PATIENT } from '../../../support/features/spaces.ts';
+import { findingsInDir } from '../../../support/storage/findings.ts';
 import { afterEachTidy, codeOf, later, openStore } from '../../../support/stores.ts';
 
 afterEachTidy();

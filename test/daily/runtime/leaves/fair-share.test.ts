@@ -12,7 +12,7 @@ import { sealedDial } from '../../../../src/platform/transport/seal.ts';
 import { syncUrl } from '../../../../src/platform/transport/sync-url.ts';
 import { dialWebSocket } from '../../../../src/platform/transport/ws.ts';
 import { isThorough } from '../../../support/effort.ts';
-import { holdersOf, openCluster, openMember } from '../../../support/spaces.ts';
+import { holdersOf, openCluster, openMember } from '../../../support/features/spaces.ts';
 import { afterEachTidy, later, openStore, until } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -3,9 +3,9 @@ import { expect, test } from 'vitest';
 import { filesOf } from '../../../../src/app/files/index.ts';
 import type { Store } from '../../../../src/index.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { openLeaf } from '../../../support/files.ts';
-import { type Proxy, startProxy } from '../../../support/proxy.ts';
-import { openMember, PATIENT } from '../../../support/spaces.ts';
+import { openLeaf } from '../../../support/features/files.ts';
+import { type Proxy, startProxy } from '../../../support/network/proxy.ts';
+import { openMember, PATIENT } from '../../../support/features/spaces.ts';
 import { afterEachTidy, codeOf, later, temporaryDir } from '../../../support/stores.ts';
 import { useVirtualClock } from '../../../support/virtual-clock.ts';
 

@@ -6,7 +6,7 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { Client } from '../../../../src/api/client/index.ts';
 import { generateKey, issueToken, type Store } from '../../../../src/index.ts';
 import { LOADS_PER_TURN, LoadTurns, PAUSED_TURNS_MAX } from '../../../../src/runtime/spaces/load-turns.ts';
-import { allSettled, holdersOf, openCluster, openMember } from '../../../support/spaces.ts';
+import { allSettled, holdersOf, openCluster, openMember } from '../../../support/features/spaces.ts';
 import { afterEachTidy, until } from '../../../support/stores.ts';
 
 afterEachTidy();

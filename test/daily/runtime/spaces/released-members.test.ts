@@ -3,9 +3,9 @@ import { beforeAll, expect, test } from 'vitest';
 import { filesOf } from '../../../../src/app/files/index.ts';
 import { generateKey, issueToken, type open, type OpenOptions, type Store } from '../../../../src/index.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { drain, linesOf } from '../../../support/feeds.ts';
-import { buildRelease, hasRelease } from '../../../support/released.ts';
-import { allSettled, holdersOf, openCluster, openMember, spacesOption } from '../../../support/spaces.ts';
+import { drain, linesOf } from '../../../support/features/feeds.ts';
+import { buildRelease, hasRelease } from '../../../support/releases/released.ts';
+import { allSettled, holdersOf, openCluster, openMember, spacesOption } from '../../../support/features/spaces.ts';
 import { afterEachTidy, later, openStore, temporaryDir } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -1,7 +1,7 @@
 /** A pass over many spaces keeps few of them loaded, and spaces in active use stay loaded. `npm run bench` measures the bytes. */
 import { expect, test } from 'vitest';
 import type { Store } from '../../../../src/index.ts';
-import { allSettled, openCluster, openMember } from '../../../support/spaces.ts';
+import { allSettled, openCluster, openMember } from '../../../support/features/spaces.ts';
 import { afterEachTidy, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -1,7 +1,7 @@
 /** Agreed keys, locks and queues through `hearsay/client`, against a real member. */
 import { expect, test } from 'vitest';
 import { Client, type Fetch } from '../../../../src/api/client/index.ts';
-import { countWaits, soleVoter } from '../../../support/agreed-http.ts';
+import { countWaits, soleVoter } from '../../../support/agreement/agreed-http.ts';
 import { afterEachTidy, openStore, until } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -42,7 +42,7 @@ import {
   type Store,
   type StoreStatus,
 } from '../../../../src/index.ts';
-import { type Proxy, startProxy } from '../../../support/proxy.ts';
+import { type Proxy, startProxy } from '../../../support/network/proxy.ts';
 import { findTool } from '../../../support/tools.ts';
 
 const repository = fileURLToPath(new URL('../../../..', import.meta.url));

@@ -6,8 +6,8 @@ import { createApi } from '../../../../src/api/http/api.ts';
 import { closeHttpServer, createHttpServer, listen } from '../../../../src/api/http/server/server.ts';
 import { generateKey, type Store } from '../../../../src/index.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { type Proxy, startProxy } from '../../../support/proxy.ts';
-import { openCluster, openMember } from '../../../support/spaces.ts';
+import { type Proxy, startProxy } from '../../../support/network/proxy.ts';
+import { openCluster, openMember } from '../../../support/features/spaces.ts';
 import { afterEachTidy, later, openStore, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();

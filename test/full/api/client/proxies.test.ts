@@ -10,10 +10,10 @@ import { namesIntoQuery } from '../../../../src/api/http/path-names.ts';
 import { ROUTES } from '../../../../src/api/http/routes.ts';
 import { closeHttpServer, createHttpServer, listen } from '../../../../src/api/http/server/server.ts';
 import type { Store } from '../../../../src/index.ts';
-import { soleVoter } from '../../../support/agreed-http.ts';
-import { run } from '../../../support/cli-process.ts';
-import { startCaddy, startNginx } from '../../../support/reverse-proxies.ts';
-import { openCluster } from '../../../support/spaces.ts';
+import { soleVoter } from '../../../support/agreement/agreed-http.ts';
+import { run } from '../../../support/processes/cli-process.ts';
+import { startCaddy, startNginx } from '../../../support/servers/reverse-proxies.ts';
+import { openCluster } from '../../../support/features/spaces.ts';
 import { afterEachTidy, openStore } from '../../../support/stores.ts';
 import { findTool } from '../../../support/tools.ts';
 

@@ -8,9 +8,9 @@ import { runningNodeOf } from '../../../../src/api/types/running-node.ts';
 import type { Store } from '../../../../src/index.ts';
 import type { Status } from '../../../../src/api/types/responses.ts';
 import type { VoterStatus } from '../../../../src/core/agreement/contract.ts';
-import { countWaits, intercept, soleVoter } from '../../../support/agreed-http.ts';
-import { Contract, type Document } from '../../../support/contract.ts';
-import type { Answer } from '../../../support/http-fake.ts';
+import { countWaits, intercept, soleVoter } from '../../../support/agreement/agreed-http.ts';
+import { Contract, type Document } from '../../../support/api/contract.ts';
+import type { Answer } from '../../../support/api/http-fake.ts';
 import { afterEachTidy, openStore, until } from '../../../support/stores.ts';
 
 afterEachTidy();

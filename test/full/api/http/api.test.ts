@@ -19,7 +19,7 @@ import {
   listen,
 } from '../../../../src/api/http/server/server.ts';
 import { open } from '../../../../src/index.ts';
-import { allOf, EventReader, FakeStore, occupyPort, type Running, startApi } from '../../../support/http-fake.ts';
+import { allOf, EventReader, FakeStore, occupyPort, type Running, startApi } from '../../../support/api/http-fake.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { values } from '../../../support/arbitraries.ts';
 

@@ -5,7 +5,7 @@ import { runInNewContext } from 'node:vm';
 import { expect, test } from 'vitest';
 import type { Status } from '../../../../src/api/types/responses.ts';
 import { generateKey, type ListenOptions, open, type Store } from '../../../../src/index.ts';
-import { Contract, type Document } from '../../../support/contract.ts';
+import { Contract, type Document } from '../../../support/api/contract.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { afterEachTidy, later, temporaryDir } from '../../../support/stores.ts';
 

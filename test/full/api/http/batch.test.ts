@@ -6,7 +6,7 @@ import { expect, test } from 'vitest';
 import { type BatchOperation, Client } from '../../../../src/api/client/index.ts';
 import { collection, counter, defineCollection, rowRules, set } from '../../../../src/app/collections/index.ts';
 import { generateKey, issueToken, type OpenOptions, type Store } from '../../../../src/index.ts';
-import { holdersOf, openCluster, openMember } from '../../../support/spaces.ts';
+import { holdersOf, openCluster, openMember } from '../../../support/features/spaces.ts';
 import { afterEachTidy, openStore, until } from '../../../support/stores.ts';
 import { findTool } from '../../../support/tools.ts';
 

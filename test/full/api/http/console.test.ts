@@ -6,7 +6,7 @@ import { describe, expect, test } from 'vitest';
 import { WebSocket } from 'ws';
 import { Client, type SocketClass } from '../../../../src/api/client/index.ts';
 import { generateKey, type ListenOptions } from '../../../../src/index.ts';
-import { ask, occupyPort } from '../../../support/http-fake.ts';
+import { ask, occupyPort } from '../../../support/api/http-fake.ts';
 import { afterEachTidy, later, openStore, temporaryDir } from '../../../support/stores.ts';
 
 afterEachTidy();

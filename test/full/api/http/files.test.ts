@@ -20,7 +20,7 @@ import { Files } from '../../../../src/api/http/static/files.ts';
 import { Gzipped } from '../../../../src/api/http/static/gzipped.ts';
 import { generateKey, open } from '../../../../src/index.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { type Answer, allOf, ask, type Running, type Sent, startApi } from '../../../support/http-fake.ts';
+import { type Answer, allOf, ask, type Running, type Sent, startApi } from '../../../support/api/http-fake.ts';
 
 let scratch: string;
 let dir: string;

@@ -4,7 +4,7 @@
 import { beforeAll, afterAll, describe, expect, test } from 'vitest';
 import { Client } from '../../../../src/api/client/index.ts';
 import { generateKey, open, type Store } from '../../../../src/index.ts';
-import { Contract, type Document } from '../../../support/contract.ts';
+import { Contract, type Document } from '../../../support/api/contract.ts';
 
 let kitchen: Store;
 let cellar: Store;

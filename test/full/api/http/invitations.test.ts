@@ -5,8 +5,8 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { Invitations } from '../../../../src/platform/auth/invitation.ts';
 import { generateKey, open, type Store } from '../../../../src/index.ts';
-import { type Answer, ask, type Sent, startApi } from '../../../support/http-fake.ts';
-import { Contract, type Document } from '../../../support/contract.ts';
+import { type Answer, ask, type Sent, startApi } from '../../../support/api/http-fake.ts';
+import { Contract, type Document } from '../../../support/api/contract.ts';
 import { eventually } from '../../../support/eventually.ts';
 
 const HOUR_MS = 3_600_000;

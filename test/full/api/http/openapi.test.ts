@@ -6,8 +6,8 @@ import { codesOf } from '../../../../src/api/http/openapi.ts';
 import { statusOfCode } from '../../../../src/api/http/problem.ts';
 import { ROUTES } from '../../../../src/api/http/routes.ts';
 import { generateKey, open, type Store } from '../../../../src/index.ts';
-import { EventReader } from '../../../support/http-fake.ts';
-import { Contract, type Document } from '../../../support/contract.ts';
+import { EventReader } from '../../../support/api/http-fake.ts';
+import { Contract, type Document } from '../../../support/api/contract.ts';
 
 let ann: Store;
 let bob: Store;

@@ -7,7 +7,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { WebSocket } from 'ws';
 import { generateKey, open, type Store } from '../../../../src/index.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { ask } from '../../../support/http-fake.ts';
+import { ask } from '../../../support/api/http-fake.ts';
 
 const LISTED = 'https://app.example';
 const PROXIED = { 'x-forwarded-proto': 'https' };

@@ -9,7 +9,7 @@ import { NEEDS, type Route } from '../../../../src/api/http/route.ts';
 import { createToken } from '../../../../src/platform/auth/issuer.ts';
 import type { TokenMode } from '../../../../src/platform/auth/token.ts';
 import { generateKey, open, type OpenOptions, type Store } from '../../../../src/index.ts';
-import { type Answer, ask as askPort, EventReader, type Sent } from '../../../support/http-fake.ts';
+import { type Answer, ask as askPort, EventReader, type Sent } from '../../../support/api/http-fake.ts';
 
 const key = generateKey();
 const PAGE = 'https://app.example';

@@ -10,8 +10,8 @@ import { ROUTES } from '../../../../src/api/http/routes.ts';
 import { MessagePipe } from '../../../../src/api/http/spaces/message-pipe.ts';
 import { generateKey, openReadOnly, type Store } from '../../../../src/index.ts';
 import type { Channel } from '../../../../src/core/spaces/contract.ts';
-import { Contract, type Document } from '../../../support/contract.ts';
-import { allSettled, openCluster, openMember } from '../../../support/spaces.ts';
+import { Contract, type Document } from '../../../support/api/contract.ts';
+import { allSettled, openCluster, openMember } from '../../../support/features/spaces.ts';
 import { afterEachTidy, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -3,8 +3,8 @@ import { expect, test } from 'vitest';
 import { Client } from '../../../../src/api/client/index.ts';
 import { collection, defineCollection, stock } from '../../../../src/app/collections/index.ts';
 import { generateKey, issueToken, type OpenOptions, type Store } from '../../../../src/index.ts';
-import { holdersOf, openCluster } from '../../../support/spaces.ts';
-import { shopWithLostMember } from '../../../support/stock-cluster.ts';
+import { holdersOf, openCluster } from '../../../support/features/spaces.ts';
+import { shopWithLostMember } from '../../../support/features/stock-cluster.ts';
 import { afterEachTidy, openStore, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();

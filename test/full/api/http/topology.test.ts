@@ -1,7 +1,7 @@
 /** `GET /v1/topology` on real nodes. */
 import { expect, test } from 'vitest';
 import { Client } from '../../../../src/api/client/index.ts';
-import { openDemo } from '../../../support/demo.ts';
+import { openDemo } from '../../../support/processes/demo.ts';
 import { afterEachTidy, openStore } from '../../../support/stores.ts';
 import { useVirtualClock } from '../../../support/virtual-clock.ts';
 

@@ -20,9 +20,9 @@ import {
 } from '../../../../src/app/collections/index.ts';
 import { describeCollection } from '../../../../src/app/collections/schema-description/describe.ts';
 import { generateKey, issueToken, type Store } from '../../../../src/index.ts';
-import { run } from '../../../support/cli-process.ts';
+import { run } from '../../../support/processes/cli-process.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { holdersOf, openCluster, openMember } from '../../../support/spaces.ts';
+import { holdersOf, openCluster, openMember } from '../../../support/features/spaces.ts';
 import { afterEachTidy } from '../../../support/stores.ts';
 
 afterEachTidy();

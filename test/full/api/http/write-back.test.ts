@@ -9,9 +9,9 @@ import { generateKey, issueToken, type OpenOptions, type Store } from '../../../
 import { Random } from '../../../../src/testing/kit/random.ts';
 import { runs } from '../../../support/effort.ts';
 import { nextSeed } from '../../../support/seeds.ts';
-import { openCluster, holdersOf } from '../../../support/spaces.ts';
+import { openCluster, holdersOf } from '../../../support/features/spaces.ts';
 import { afterEachTidy, openStore } from '../../../support/stores.ts';
-import { fill, KINDS, recordsOf } from '../../../support/typed-data.ts';
+import { fill, KINDS, recordsOf } from '../../../support/replicas/typed-data.ts';
 
 afterEachTidy();
 

@@ -10,8 +10,8 @@ import { Redis } from 'ioredis';
 import { createClient } from 'redis';
 import { expect, test } from 'vitest';
 import { generateKey } from '../../../../src/index.ts';
-import { WITH_REDIS } from '../../../support/redis.ts';
-import { openMember } from '../../../support/spaces.ts';
+import { WITH_REDIS } from '../../../support/api/redis.ts';
+import { openMember } from '../../../support/features/spaces.ts';
 import { afterEachTidy, later } from '../../../support/stores.ts';
 import { hasTool, needs } from '../../../support/tools.ts';
 

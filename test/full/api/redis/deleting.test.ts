@@ -3,8 +3,8 @@ import { describe, expect, test } from 'vitest';
 import { collection, defineCollection, rowRules } from '../../../../src/app/collections/index.ts';
 import { generateKey } from '../../../../src/index.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { openRedis, type Resp, respOf, WITH_REDIS } from '../../../support/redis.ts';
-import { openCluster } from '../../../support/spaces.ts';
+import { openRedis, type Resp, respOf, WITH_REDIS } from '../../../support/api/redis.ts';
+import { openCluster } from '../../../support/features/spaces.ts';
 import { afterEachTidy } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -6,8 +6,8 @@ import { expiringKey } from '../../../../src/app/expiry/index.ts';
 import { undoHistory } from '../../../../src/app/files/undo-history.ts';
 import type { Store } from '../../../../src/index.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { openRedis, type Resp } from '../../../support/redis.ts';
-import { openMember } from '../../../support/spaces.ts';
+import { openRedis, type Resp } from '../../../support/api/redis.ts';
+import { openMember } from '../../../support/features/spaces.ts';
 import { afterEachTidy, later, temporaryDir } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -8,12 +8,12 @@ import { Client } from '../../../../src/api/client/index.ts';
 import { defineCollection, rowRules } from '../../../../src/app/collections/index.ts';
 import { expiringKey } from '../../../../src/app/expiry/index.ts';
 import { generateKey, open, type Store } from '../../../../src/index.ts';
-import { certify } from '../../../support/authority.ts';
+import { certify } from '../../../support/network/authority.ts';
 import { runs } from '../../../support/effort.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { clockShifter, openRedis, Resp, respOf, WITH_REDIS, wireOf } from '../../../support/redis.ts';
-import { smallDisk } from '../../../support/small-disk.ts';
-import { holdersOf, openCluster } from '../../../support/spaces.ts';
+import { clockShifter, openRedis, Resp, respOf, WITH_REDIS, wireOf } from '../../../support/api/redis.ts';
+import { smallDisk } from '../../../support/storage/small-disk.ts';
+import { holdersOf, openCluster } from '../../../support/features/spaces.ts';
 import { afterEachTidy, openStore, temporaryDir } from '../../../support/stores.ts';
 import { hasTool } from '../../../support/tools.ts';
 

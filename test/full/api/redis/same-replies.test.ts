@@ -7,7 +7,7 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { runs } from '../../../support/effort.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { type Answer, openRedis, Resp } from '../../../support/redis.ts';
+import { type Answer, openRedis, Resp } from '../../../support/api/redis.ts';
 import { afterEachTidy, later, temporaryDir } from '../../../support/stores.ts';
 import { findTool } from '../../../support/tools.ts';
 

@@ -8,8 +8,8 @@ import { filesOf } from '../../../../src/app/files/index.ts';
 import { undoHistory } from '../../../../src/app/live/index.ts';
 import { generateKey, issueToken, type OpenOptions, type Space, type Store } from '../../../../src/index.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { type Proxy, startProxy } from '../../../support/proxy.ts';
-import { type ClusterOptions, holdersOf, openHiddenCluster } from '../../../support/spaces.ts';
+import { type Proxy, startProxy } from '../../../support/network/proxy.ts';
+import { type ClusterOptions, holdersOf, openHiddenCluster } from '../../../support/features/spaces.ts';
 import { afterEachTidy, codeOf, later, openStore, temporaryDir, until } from '../../../support/stores.ts';
 import { useVirtualClock } from '../../../support/virtual-clock.ts';
 

@@ -28,7 +28,7 @@ import {
 } from '../../../../src/platform/storage/lmdb/space-directories.ts';
 import { memoryStorage } from '../../../../src/platform/storage/memory.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { type ClusterOptions, openCluster, PATIENT } from '../../../support/spaces.ts';
+import { type ClusterOptions, openCluster, PATIENT } from '../../../support/features/spaces.ts';
 import { afterEachTidy, codeOf, codeThrown, openStore, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();

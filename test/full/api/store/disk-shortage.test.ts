@@ -5,8 +5,8 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { DiskRoom } from '../../../../src/platform/storage/disk-room.ts';
 import { commitFailure } from '../../../../src/platform/storage/storage-errors.ts';
-import { run } from '../../../support/cli-process.ts';
-import { smallDisk } from '../../../support/small-disk.ts';
+import { run } from '../../../support/processes/cli-process.ts';
+import { smallDisk } from '../../../support/storage/small-disk.ts';
 import { afterEachTidy, openStore, temporaryDir } from '../../../support/stores.ts';
 
 afterEachTidy();

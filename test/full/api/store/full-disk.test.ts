@@ -9,7 +9,7 @@ import { Client } from '../../../../src/api/client/index.ts';
 import type { Space, Store } from '../../../../src/index.ts';
 import { DiskRoom } from '../../../../src/platform/storage/disk-room.ts';
 import { commitFailure, storageFailed } from '../../../../src/platform/storage/storage-errors.ts';
-import { type SmallDisk, smallDisk } from '../../../support/small-disk.ts';
+import { type SmallDisk, smallDisk } from '../../../support/storage/small-disk.ts';
 import { afterEachTidy, codeThrown, later, openStore, until } from '../../../support/stores.ts';
 
 afterEachTidy();

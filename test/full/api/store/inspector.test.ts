@@ -2,7 +2,7 @@
 import { describe, expect, test, vi } from 'vitest';
 import { memoryStorage } from '../../../../src/platform/storage/memory.ts';
 import { type ExplainedRecord, type OpenOptions, openReadOnly, type Store } from '../../../../src/index.ts';
-import { type Proxy, startProxy } from '../../../support/proxy.ts';
+import { type Proxy, startProxy } from '../../../support/network/proxy.ts';
 import { afterEachTidy, codeOf, later, openStore, QUICK, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -8,8 +8,8 @@ import type { Config } from '../../../../src/runtime/options/options.ts';
 import type { Node } from '../../../../src/runtime/node/node.ts';
 import { Readiness } from '../../../../src/api/store/space/readiness.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { openLeaf, openProxied } from '../../../support/files.ts';
-import { openCluster } from '../../../support/spaces.ts';
+import { openLeaf, openProxied } from '../../../support/features/files.ts';
+import { openCluster } from '../../../support/features/spaces.ts';
 import { afterEachTidy, later, openStore, temporaryDir } from '../../../support/stores.ts';
 
 afterEachTidy();

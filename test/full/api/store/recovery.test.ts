@@ -15,9 +15,9 @@ import {
   type Store,
 } from '../../../../src/index.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { freePort } from '../../../support/ports.ts';
-import { buildRelease, hasRelease } from '../../../support/released.ts';
-import { openMember, PATIENT } from '../../../support/spaces.ts';
+import { freePort } from '../../../support/network/ports.ts';
+import { buildRelease, hasRelease } from '../../../support/releases/released.ts';
+import { openMember, PATIENT } from '../../../support/features/spaces.ts';
 import { afterEachTidy, later, openStore, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -6,10 +6,10 @@ import { WebSocket } from 'ws';
 import { open as openPage } from '../../../../src/browser/open.ts';
 import { decodePosition } from '../../../../src/core/replica/data/feed.ts';
 import { generateKey, issueToken, type Space, type Store } from '../../../../src/index.ts';
-import { openProxied } from '../../../support/files.ts';
-import { fakeLocalStorage } from '../../../support/local-storage.ts';
-import { FakeLocks } from '../../../support/locks.ts';
-import { openCluster } from '../../../support/spaces.ts';
+import { openProxied } from '../../../support/features/files.ts';
+import { fakeLocalStorage } from '../../../support/browser/local-storage.ts';
+import { FakeLocks } from '../../../support/browser/locks.ts';
+import { openCluster } from '../../../support/features/spaces.ts';
 import { afterEachTidy, later, openStore, temporaryDir, until } from '../../../support/stores.ts';
 
 Object.assign(globalThis, { localStorage: fakeLocalStorage(), WebSocket });

@@ -15,8 +15,8 @@ import {
   type Store,
 } from '../../../../src/index.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { smallDisk } from '../../../support/small-disk.ts';
-import { allSettled, openCluster, openMember } from '../../../support/spaces.ts';
+import { smallDisk } from '../../../support/storage/small-disk.ts';
+import { allSettled, openCluster, openMember } from '../../../support/features/spaces.ts';
 import { afterEachTidy, openStore, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -6,7 +6,7 @@ import { Client } from '../../../../src/api/client/index.ts';
 import { collection, defineCollection } from '../../../../src/app/collections/index.ts';
 import { filesOf } from '../../../../src/app/files/index.ts';
 import { live } from '../../../../src/app/live/index.ts';
-import { openCluster } from '../../../support/spaces.ts';
+import { openCluster } from '../../../support/features/spaces.ts';
 import { afterEachTidy, codeOf, codeThrown, openStore, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -17,7 +17,7 @@ import { Client } from '../../../../src/api/client/index.ts';
 import { collection, counter, defineCollection, schemaRule, set } from '../../../../src/app/collections/index.ts';
 import { HearsayProvider } from '../../../../src/app/documents/yjs.ts';
 import { live } from '../../../../src/app/live/index.ts';
-import { run, startNode } from '../../../support/cli-process.ts';
+import { run, startNode } from '../../../support/processes/cli-process.ts';
 import { afterEachTidy, codeOf, later, openStore, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();

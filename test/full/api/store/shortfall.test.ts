@@ -6,8 +6,8 @@ import { collection, defineCollection, rowRules, schemaRule, stock } from '../..
 import { undoHistory } from '../../../../src/app/live/index.ts';
 import { generateKey, issueToken, type OpenOptions, type ProposedWrite, type Store } from '../../../../src/index.ts';
 import { collect } from '../../../support/collect.ts';
-import { openLeaf, openProxied } from '../../../support/files.ts';
-import { openCluster } from '../../../support/spaces.ts';
+import { openLeaf, openProxied } from '../../../support/features/files.ts';
+import { openCluster } from '../../../support/features/spaces.ts';
 import { afterEachTidy, codeThrown, openStore, until } from '../../../support/stores.ts';
 
 afterEachTidy();

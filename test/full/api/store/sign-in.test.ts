@@ -12,8 +12,8 @@ import { checkOptions } from '../../../../src/runtime/options/config.ts';
 import type { Node } from '../../../../src/runtime/node/node.ts';
 import { SignIn } from '../../../../src/runtime/leaves/sign-in.ts';
 import { memoryStorage } from '../../../../src/platform/storage/memory.ts';
-import { openMember } from '../../../support/files.ts';
-import { findingsInDir } from '../../../support/findings.ts';
+import { openMember } from '../../../support/features/files.ts';
+import { findingsInDir } from '../../../support/storage/findings.ts';
 import { afterEachTidy, codeThrown, later, openStore, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -2,8 +2,8 @@
 import { describe, expect, test, vi } from 'vitest';
 import type * as Hearsay from '../../../../src/index.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { buildRelease, hasRelease } from '../../../support/released.ts';
-import { openCluster, openMember, PATIENT } from '../../../support/spaces.ts';
+import { buildRelease, hasRelease } from '../../../support/releases/released.ts';
+import { openCluster, openMember, PATIENT } from '../../../support/features/spaces.ts';
 import { afterEachTidy, later, openStore, until } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -7,9 +7,9 @@ import type { LocalStocks } from '../../../../src/api/store/space/local-stocks.t
 import { refusedActions, refusedWrites } from '../../../../src/app/accounts/index.ts';
 import { type OpenOptions, type ProposedWrite, restore, type Store } from '../../../../src/index.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { openProxied } from '../../../support/files.ts';
-import { startProxy } from '../../../support/proxy.ts';
-import { allSettled, holdersOf, openCluster, openMember, PATIENT } from '../../../support/spaces.ts';
+import { openProxied } from '../../../support/features/files.ts';
+import { startProxy } from '../../../support/network/proxy.ts';
+import { allSettled, holdersOf, openCluster, openMember, PATIENT } from '../../../support/features/spaces.ts';
 import { afterEachTidy, codeOf, codeThrown, later, openStore, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -11,7 +11,7 @@ import { openLmdb } from '../../../../src/platform/storage/lmdb/lmdb.ts';
 import { createToken } from '../../../../src/platform/auth/issuer.ts';
 import { generateKey } from '../../../../src/platform/auth/key.ts';
 import { type OpenOptions, open, type Store, type WatchItem } from '../../../../src/index.ts';
-import { FaultStorage } from '../../../support/fault-storage.ts';
+import { FaultStorage } from '../../../support/storage/fault-storage.ts';
 import { afterEachTidy, codeOf, codeThrown, later, openStore, temporaryDir } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -6,7 +6,7 @@ import { keyOfNumber } from '../../../../crdts/records/records.ts';
 import { runsOf } from '../../../../src/api/store/space/undo-lineage.ts';
 import { hostOf } from '../../../../crdts/handles/host-owner.ts';
 import { generateKey, issueToken } from '../../../../src/index.ts';
-import { openProxied } from '../../../support/files.ts';
+import { openProxied } from '../../../support/features/files.ts';
 import { afterEachTidy, openStore, QUICK, temporaryDir } from '../../../support/stores.ts';
 
 afterEachTidy();

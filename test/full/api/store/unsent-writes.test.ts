@@ -10,7 +10,7 @@ import { open as openPage } from '../../../../src/browser/open.ts';
 import { memoryStorage } from '../../../../src/platform/storage/memory.ts';
 import { generateKey, open, type OpenOptions, type Store } from '../../../../src/index.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { FakeLocks } from '../../../support/locks.ts';
+import { FakeLocks } from '../../../support/browser/locks.ts';
 
 vi.stubGlobal('WebSocket', WebSocket);
 vi.stubGlobal('navigator', { locks: new FakeLocks() });

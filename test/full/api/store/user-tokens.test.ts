@@ -2,7 +2,7 @@
 import { expect, test, vi } from 'vitest';
 import { Client } from '../../../../src/api/client/index.ts';
 import { generateKey } from '../../../../src/index.ts';
-import { openMember } from '../../../support/files.ts';
+import { openMember } from '../../../support/features/files.ts';
 import { afterEachTidy, codeOf, later } from '../../../support/stores.ts';
 
 afterEachTidy();

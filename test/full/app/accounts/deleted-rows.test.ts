@@ -20,9 +20,9 @@ import { Client } from '../../../../src/api/client/index.ts';
 import { open as openPage } from '../../../../src/browser/open.ts';
 import { Upload } from '../../../../src/core/sync/upload/upload.ts';
 import { generateKey, issueToken, type OpenOptions, type Store } from '../../../../src/index.ts';
-import { openLeaf, openProxied } from '../../../support/files.ts';
-import { fakeLocalStorage } from '../../../support/local-storage.ts';
-import { spacesOption } from '../../../support/spaces.ts';
+import { openLeaf, openProxied } from '../../../support/features/files.ts';
+import { fakeLocalStorage } from '../../../support/browser/local-storage.ts';
+import { spacesOption } from '../../../support/features/spaces.ts';
 import { afterEachTidy, later, openStore, QUICK, temporaryDir, until } from '../../../support/stores.ts';
 
 Object.assign(globalThis, { localStorage: fakeLocalStorage(), WebSocket });

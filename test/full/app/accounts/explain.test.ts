@@ -6,8 +6,8 @@ import { hostOf } from '../../../../crdts/handles/host-owner.ts';
 import { refusalsOf } from '../../../../src/api/store/space/refusals.ts';
 import { sourceOf } from '../../../../src/app/live/source.ts';
 import { generateKey, issueToken, type OpenOptions, type Store } from '../../../../src/index.ts';
-import { openProxied } from '../../../support/files.ts';
-import { startValve, writeWithGap } from '../../../support/valve.ts';
+import { openProxied } from '../../../support/features/files.ts';
+import { startValve, writeWithGap } from '../../../support/network/valve.ts';
 import { afterEachTidy, later, openStore, QUICK, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();

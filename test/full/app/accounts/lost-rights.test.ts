@@ -11,9 +11,9 @@ import { PageDatabase, resultOf } from '../../../../src/app/files/page-database.
 import { generateKey, issueToken, type Store } from '../../../../src/index.ts';
 import { live, undoHistory } from '../../../../src/app/live/index.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { contentsOf, openProxied } from '../../../support/files.ts';
-import { fakeLocalStorage } from '../../../support/local-storage.ts';
-import { FakeLocks } from '../../../support/locks.ts';
+import { contentsOf, openProxied } from '../../../support/features/files.ts';
+import { fakeLocalStorage } from '../../../support/browser/local-storage.ts';
+import { FakeLocks } from '../../../support/browser/locks.ts';
 import { afterEachTidy, later, until } from '../../../support/stores.ts';
 
 Object.assign(globalThis, { localStorage: fakeLocalStorage(), WebSocket });

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { refusedActions } from '../../../../src/app/accounts/index.ts';
 import { collection, counter, defineCollection, field, rowRules } from '../../../../src/app/collections/index.ts';
 import { generateKey, issueToken, type Store } from '../../../../src/index.ts';
-import { openCluster } from '../../../support/spaces.ts';
+import { openCluster } from '../../../support/features/spaces.ts';
 import { afterEachTidy, openStore, temporaryDir } from '../../../support/stores.ts';
 
 afterEachTidy();

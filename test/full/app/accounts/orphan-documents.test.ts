@@ -19,8 +19,8 @@ import { open as openPage } from '../../../../src/browser/open.ts';
 import { NODES } from '../../../../src/core/cluster/node-record.ts';
 import { Catalog } from '../../../../src/core/schema/catalog.ts';
 import { generateKey, issueToken, type OpenOptions, type Store } from '../../../../src/index.ts';
-import { openLeaf, openProxied } from '../../../support/files.ts';
-import { fakeLocalStorage } from '../../../support/local-storage.ts';
+import { openLeaf, openProxied } from '../../../support/features/files.ts';
+import { fakeLocalStorage } from '../../../support/browser/local-storage.ts';
 import { afterEachTidy, later, openStore, temporaryDir, until } from '../../../support/stores.ts';
 
 Object.assign(globalThis, { localStorage: fakeLocalStorage(), WebSocket });

@@ -13,9 +13,9 @@ import { hostOf } from '../../../../crdts/handles/host-owner.ts';
 import { open as openPage } from '../../../../src/browser/open.ts';
 import { generateKey, issueToken, type OpenOptions, type Store } from '../../../../src/index.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { fileRecordsIn, openLeaf, openProxied } from '../../../support/files.ts';
-import { fakeLocalStorage } from '../../../support/local-storage.ts';
-import { spacesOption } from '../../../support/spaces.ts';
+import { fileRecordsIn, openLeaf, openProxied } from '../../../support/features/files.ts';
+import { fakeLocalStorage } from '../../../support/browser/local-storage.ts';
+import { spacesOption } from '../../../support/features/spaces.ts';
 import { afterEachTidy, later, openStore, temporaryDir, until } from '../../../support/stores.ts';
 
 Object.assign(globalThis, { localStorage: fakeLocalStorage(), WebSocket });

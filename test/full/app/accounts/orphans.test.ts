@@ -26,9 +26,9 @@ import {
   type Store,
   type Write,
 } from '../../../../src/index.ts';
-import { openLeaf, openProxied } from '../../../support/files.ts';
-import { fakeLocalStorage } from '../../../support/local-storage.ts';
-import { spacesOption } from '../../../support/spaces.ts';
+import { openLeaf, openProxied } from '../../../support/features/files.ts';
+import { fakeLocalStorage } from '../../../support/browser/local-storage.ts';
+import { spacesOption } from '../../../support/features/spaces.ts';
 import { afterEachTidy, later, openStore, QUICK, temporaryDir, until } from '../../../support/stores.ts';
 
 Object.assign(globalThis, { localStorage: fakeLocalStorage(), WebSocket });

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { refusedWrites } from '../../../../src/app/accounts/index.ts';
 import { generateKey, issueToken } from '../../../../src/index.ts';
-import { openProxied } from '../../../support/files.ts';
+import { openProxied } from '../../../support/features/files.ts';
 import { afterEachTidy, openStore, QUICK } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -9,8 +9,8 @@ import { collection, counter, defineCollection, set, storedAs } from '../../../.
 import { generateKey, type OpenOptions, type Rule, type Store } from '../../../../src/index.ts';
 import { hostOf } from '../../../../crdts/handles/host-owner.ts';
 import { refusalsOf } from '../../../../src/api/store/space/refusals.ts';
-import { startDeadEnd, startValve } from '../../../support/valve.ts';
-import { openCluster } from '../../../support/spaces.ts';
+import { startDeadEnd, startValve } from '../../../support/network/valve.ts';
+import { openCluster } from '../../../support/features/spaces.ts';
 import { afterEachTidy, later, openStore, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();

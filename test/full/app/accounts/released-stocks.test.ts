@@ -3,8 +3,8 @@ import { beforeAll, describe, expect, test } from 'vitest';
 import { refusedActions } from '../../../../src/app/accounts/index.ts';
 import * as collections from '../../../../src/app/collections/index.ts';
 import { generateKey, issueToken, open, type OpenOptions, type Store } from '../../../../src/index.ts';
-import { startProxy } from '../../../support/proxy.ts';
-import { buildRelease, hasRelease } from '../../../support/released.ts';
+import { startProxy } from '../../../support/network/proxy.ts';
+import { buildRelease, hasRelease } from '../../../support/releases/released.ts';
 import { afterEachTidy, later, until } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -5,7 +5,7 @@ import { refusedWrites } from '../../../../src/app/accounts/index.ts';
 import { collection, counter, defineCollection, ref, rowRules, set } from '../../../../src/app/collections/index.ts';
 import { undoHistory } from '../../../../src/app/live/index.ts';
 import { generateKey, issueToken, type Store } from '../../../../src/index.ts';
-import { startProxy } from '../../../support/proxy.ts';
+import { startProxy } from '../../../support/network/proxy.ts';
 import { afterEachTidy, later, openStore, QUICK, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();

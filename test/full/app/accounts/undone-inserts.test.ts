@@ -11,7 +11,7 @@ import { HearsayProvider } from '../../../../src/app/documents/yjs.ts';
 import { undoHistory } from '../../../../src/app/live/index.ts';
 import { generateKey, issueToken, type Store } from '../../../../src/index.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { openProxied } from '../../../support/files.ts';
+import { openProxied } from '../../../support/features/files.ts';
 import { afterEachTidy, openStore, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -9,9 +9,9 @@ import { open as openPage } from '../../../../src/browser/open.ts';
 import { generateKey, type OpenOptions, type Store } from '../../../../src/index.ts';
 import { sourceOf } from '../../../../src/app/live/source.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { FakeLocks } from '../../../support/locks.ts';
+import { FakeLocks } from '../../../support/browser/locks.ts';
 import { afterEachTidy, later, openStore, temporaryDir } from '../../../support/stores.ts';
-import { viewOf } from '../../../support/live-view.ts';
+import { viewOf } from '../../../support/features/live-view.ts';
 
 vi.stubGlobal('WebSocket', WebSocket);
 vi.stubGlobal('navigator', { locks: new FakeLocks() });

@@ -18,11 +18,11 @@ import { open as openTab } from '../../../../src/browser/open.ts';
 import { generateKey, issueToken, type Space, type Store } from '../../../../src/index.ts';
 import { runs } from '../../../support/effort.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { openProxied } from '../../../support/files.ts';
-import { indexed, reading } from '../../../support/indexes.ts';
-import { fakeLocalStorage } from '../../../support/local-storage.ts';
-import { FakeLocks } from '../../../support/locks.ts';
-import { holdersOf, openCluster } from '../../../support/spaces.ts';
+import { openProxied } from '../../../support/features/files.ts';
+import { indexed, reading } from '../../../support/features/indexes.ts';
+import { fakeLocalStorage } from '../../../support/browser/local-storage.ts';
+import { FakeLocks } from '../../../support/browser/locks.ts';
+import { holdersOf, openCluster } from '../../../support/features/spaces.ts';
 import { afterEachTidy, codeThrown, later, openStore, temporaryDir } from '../../../support/stores.ts';
 
 Object.assign(globalThis, { localStorage: fakeLocalStorage(), WebSocket });

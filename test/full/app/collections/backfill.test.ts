@@ -18,9 +18,9 @@ import {
 import { undoHistory } from '../../../../src/app/live/index.ts';
 import type { Store } from '../../../../src/index.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { openCluster } from '../../../support/spaces.ts';
+import { openCluster } from '../../../support/features/spaces.ts';
 import { afterEachTidy, openStore } from '../../../support/stores.ts';
-import { expectRefused, expectRows, openVersions } from '../../../support/versions.ts';
+import { expectRefused, expectRows, openVersions } from '../../../support/features/versions.ts';
 
 afterEachTidy();
 beforeEach(() => void vi.spyOn(console, 'warn').mockImplementation(() => {}));

@@ -5,7 +5,7 @@ import { expect, test } from 'vitest';
 import { z } from 'zod';
 import { collection, counter, defineCollection, storedAs } from '../../../../src/app/collections/index.ts';
 import { StoreProvider, useConflicts } from '../../../../src/app/react/index.ts';
-import { openLeaf, openProxied } from '../../../support/files.ts';
+import { openLeaf, openProxied } from '../../../support/features/files.ts';
 import { afterEachTidy, codeThrown, later } from '../../../support/stores.ts';
 
 afterEachTidy();

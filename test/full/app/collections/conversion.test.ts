@@ -25,7 +25,7 @@ import { traitsOf, typeOfField } from '../../../../src/app/mirror/field-types.ts
 import { Draft } from '../../../../src/app/binding/draft.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { afterEachTidy, later, openStore } from '../../../support/stores.ts';
-import { expectRefused, openVersions } from '../../../support/versions.ts';
+import { expectRefused, openVersions } from '../../../support/features/versions.ts';
 
 afterEachTidy();
 beforeEach(() => void vi.spyOn(console, 'warn').mockImplementation(() => {}));

@@ -12,7 +12,7 @@ import {
   storedAs,
 } from '../../../../src/app/collections/index.ts';
 import type { KeySet, Store } from '../../../../src/index.ts';
-import { drain } from '../../../support/feeds.ts';
+import { drain } from '../../../support/features/feeds.ts';
 import { afterEachTidy, openStore } from '../../../support/stores.ts';
 
 afterEachTidy();

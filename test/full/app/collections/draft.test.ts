@@ -6,8 +6,8 @@ import { generateKey, issueToken, type Store } from '../../../../src/index.ts';
 import { undoHistory } from '../../../../src/app/live/index.ts';
 import { Draft } from '../../../../src/app/binding/draft.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { openProxied } from '../../../support/files.ts';
-import { openCluster } from '../../../support/spaces.ts';
+import { openProxied } from '../../../support/features/files.ts';
+import { openCluster } from '../../../support/features/spaces.ts';
 import { afterEachTidy, later, openStore, until } from '../../../support/stores.ts';
 
 afterEachTidy();

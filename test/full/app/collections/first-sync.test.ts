@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { Clock } from '../../../../crdts/causality/clock.ts';
 import { collection, defineCollection, field } from '../../../../src/app/collections/index.ts';
-import { openLeaf, openMember } from '../../../support/files.ts';
+import { openLeaf, openMember } from '../../../support/features/files.ts';
 import { afterEachTidy } from '../../../support/stores.ts';
 
 afterEachTidy();

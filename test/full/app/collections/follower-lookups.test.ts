@@ -6,8 +6,8 @@ import { collection, defineCollection } from '../../../../src/app/collections/in
 import { IndexManager } from '../../../../src/app/collections/indexes/index-manager.ts';
 import { open as openTab } from '../../../../src/browser/open.ts';
 import type { Store } from '../../../../src/index.ts';
-import { indexed, indexKeysOf, observedOf, reading } from '../../../support/indexes.ts';
-import { fakeLocalStorage } from '../../../support/local-storage.ts';
+import { indexed, indexKeysOf, observedOf, reading } from '../../../support/features/indexes.ts';
+import { fakeLocalStorage } from '../../../support/browser/local-storage.ts';
 import { afterEachTidy, later, until } from '../../../support/stores.ts';
 
 afterEachTidy();

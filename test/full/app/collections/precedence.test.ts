@@ -8,7 +8,7 @@ import { Client } from '../../../../src/api/client/index.ts';
 import { refusedWrites } from '../../../../src/app/accounts/index.ts';
 import { collection, counter, defineCollection, field, rowRules, set } from '../../../../src/app/collections/index.ts';
 import { generateKey, issueToken, type Store } from '../../../../src/index.ts';
-import { openLeaf, openProxied } from '../../../support/files.ts';
+import { openLeaf, openProxied } from '../../../support/features/files.ts';
 import { afterEachTidy, QUICK } from '../../../support/stores.ts';
 
 afterEachTidy();

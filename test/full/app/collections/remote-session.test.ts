@@ -11,7 +11,7 @@ import {
   unique,
 } from '../../../../src/app/collections/index.ts';
 import type { Store, Value } from '../../../../src/index.ts';
-import { openCluster } from '../../../support/spaces.ts';
+import { openCluster } from '../../../support/features/spaces.ts';
 import { afterEachTidy, codeOf, openStore, until } from '../../../support/stores.ts';
 
 afterEachTidy();

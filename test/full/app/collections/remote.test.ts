@@ -30,7 +30,7 @@ import {
 import { filesOf } from '../../../../src/app/files/index.ts';
 import { generateKey, issueToken, type OpenOptions, type Store, type Value } from '../../../../src/index.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { openCluster } from '../../../support/spaces.ts';
+import { openCluster } from '../../../support/features/spaces.ts';
 import { afterEachTidy, codeOf, openStore } from '../../../support/stores.ts';
 
 afterEachTidy();

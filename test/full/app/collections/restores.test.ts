@@ -18,8 +18,8 @@ import { filesOf } from '../../../../src/app/files/index.ts';
 import { undoHistory } from '../../../../src/app/live/index.ts';
 import { hostOf } from '../../../../crdts/handles/host-owner.ts';
 import { generateKey, issueToken, type Store } from '../../../../src/index.ts';
-import { startProxy } from '../../../support/proxy.ts';
-import { openCluster } from '../../../support/spaces.ts';
+import { startProxy } from '../../../support/network/proxy.ts';
+import { openCluster } from '../../../support/features/spaces.ts';
 import { afterEachTidy, later, openStore, until } from '../../../support/stores.ts';
 
 afterEachTidy();

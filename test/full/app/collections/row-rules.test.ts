@@ -20,7 +20,7 @@ import { HearsayProvider } from '../../../../src/app/documents/yjs.ts';
 import { filesOf } from '../../../../src/app/files/index.ts';
 import { type AnyRule, generateKey, issueToken, type OpenOptions, type Store } from '../../../../src/index.ts';
 import { undoHistory } from '../../../../src/app/live/index.ts';
-import { openCluster } from '../../../support/spaces.ts';
+import { openCluster } from '../../../support/features/spaces.ts';
 import { afterEachTidy, codeThrown, openStore, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -29,7 +29,7 @@ import {
   type Store,
   type Value,
 } from '../../../../src/index.ts';
-import { openCluster } from '../../../support/spaces.ts';
+import { openCluster } from '../../../support/features/spaces.ts';
 import { afterEachTidy, openStore, temporaryDir, until } from '../../../support/stores.ts';
 import type { WritingOwner } from '../../../../src/api/store/space/store-host.ts';
 

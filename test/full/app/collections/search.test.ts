@@ -8,8 +8,8 @@ import { MemberIndexes } from '../../../../src/app/collections/indexes/member-in
 import { keysIn, wordsOf } from '../../../../src/app/collections/search/words.ts';
 import { IndexSets } from '../../../../src/core/replica/data/index-sets.ts';
 import type { open, Store } from '../../../../src/index.ts';
-import { indexed, indexKeysOf, observedOf, reading } from '../../../support/indexes.ts';
-import { buildRelease, hasRelease } from '../../../support/released.ts';
+import { indexed, indexKeysOf, observedOf, reading } from '../../../support/features/indexes.ts';
+import { buildRelease, hasRelease } from '../../../support/releases/released.ts';
 import { afterEachTidy, later, openStore, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -4,7 +4,7 @@ import { refusedWrites } from '../../../../src/app/accounts/index.ts';
 import * as Collections from '../../../../src/app/collections/index.ts';
 import type * as Hearsay from '../../../../src/index.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { buildRelease, hasRelease } from '../../../support/released.ts';
+import { buildRelease, hasRelease } from '../../../support/releases/released.ts';
 import { afterEachTidy, later, openStore } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -4,8 +4,8 @@ import { expect, test } from 'vitest';
 import { collection, counter, defineCollection, seed } from '../../../../src/app/collections/index.ts';
 import { open } from '../../../../src/browser/index.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { fakeLocalStorage } from '../../../support/local-storage.ts';
-import { FakeLocks } from '../../../support/locks.ts';
+import { fakeLocalStorage } from '../../../support/browser/local-storage.ts';
+import { FakeLocks } from '../../../support/browser/locks.ts';
 import { afterEachTidy, later } from '../../../support/stores.ts';
 
 Object.assign(globalThis, { localStorage: fakeLocalStorage() });

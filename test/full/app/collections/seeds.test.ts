@@ -18,7 +18,7 @@ import {
 import { undoHistory } from '../../../../src/app/live/index.ts';
 import { generateKey, issueToken, type Store } from '../../../../src/index.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { openLeaf, openProxied } from '../../../support/files.ts';
+import { openLeaf, openProxied } from '../../../support/features/files.ts';
 import { afterEachTidy, openStore, QUICK } from '../../../support/stores.ts';
 
 afterEachTidy();

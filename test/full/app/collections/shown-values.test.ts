@@ -15,7 +15,7 @@ import {
 } from '../../../../src/app/collections/index.ts';
 import type { Validator } from '../../../../src/app/collections/schema/validator.ts';
 import type { Store, Value } from '../../../../src/index.ts';
-import { openPair } from '../../../support/pair.ts';
+import { openPair } from '../../../support/features/pair.ts';
 import { afterEachTidy, codeThrown, later, openStore } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -11,8 +11,8 @@ import { live, undoHistory } from '../../../../src/app/live/index.ts';
 import { useValue } from '../../../../src/app/react/index.ts';
 import { generateKey, issueToken, type OpenOptions, type Store } from '../../../../src/index.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { indexed } from '../../../support/indexes.ts';
-import { openPair } from '../../../support/pair.ts';
+import { indexed } from '../../../support/features/indexes.ts';
+import { openPair } from '../../../support/features/pair.ts';
 import { afterEachTidy, codeThrown, openStore, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -33,11 +33,11 @@ import { LocalSpace } from '../../../../src/api/store/space/local-space.ts';
 import { open as openPage } from '../../../../src/browser/open.ts';
 import { generateKey, issueToken, type OpenOptions, restore, type Store, type Write } from '../../../../src/index.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { openLeaf, openMember, openProxied } from '../../../support/files.ts';
-import { indexed, reading } from '../../../support/indexes.ts';
-import { fakeLocalStorage } from '../../../support/local-storage.ts';
-import { type Proxy, startProxy } from '../../../support/proxy.ts';
-import { spacesOption } from '../../../support/spaces.ts';
+import { openLeaf, openMember, openProxied } from '../../../support/features/files.ts';
+import { indexed, reading } from '../../../support/features/indexes.ts';
+import { fakeLocalStorage } from '../../../support/browser/local-storage.ts';
+import { type Proxy, startProxy } from '../../../support/network/proxy.ts';
+import { spacesOption } from '../../../support/features/spaces.ts';
 import { afterEachTidy, codeThrown, later, openStore, temporaryDir, until } from '../../../support/stores.ts';
 
 Object.assign(globalThis, { localStorage: fakeLocalStorage(), WebSocket });

@@ -15,8 +15,8 @@ import {
 import { undoHistory } from '../../../../src/app/live/index.ts';
 import { generateKey, issueToken, type OpenOptions, type Store } from '../../../../src/index.ts';
 import { testApp } from '../../../../src/testing/index.ts';
-import { openProxied } from '../../../support/files.ts';
-import { indexed, reading } from '../../../support/indexes.ts';
+import { openProxied } from '../../../support/features/files.ts';
+import { indexed, reading } from '../../../support/features/indexes.ts';
 import { afterEachTidy, openStore, QUICK, until } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -11,9 +11,9 @@ import { filesOf } from '../../../../src/app/files/index.ts';
 import { open as openPage } from '../../../../src/browser/open.ts';
 import { generateKey, issueToken, type Rule, type Space, type Store } from '../../../../src/index.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { openMember, openProxied } from '../../../support/files.ts';
-import { fakeLocalStorage } from '../../../support/local-storage.ts';
-import { FakeLocks } from '../../../support/locks.ts';
+import { openMember, openProxied } from '../../../support/features/files.ts';
+import { fakeLocalStorage } from '../../../support/browser/local-storage.ts';
+import { FakeLocks } from '../../../support/browser/locks.ts';
 import { afterEachTidy, later, openStore, temporaryDir, until } from '../../../support/stores.ts';
 
 Object.assign(globalThis, { localStorage: fakeLocalStorage(), WebSocket });

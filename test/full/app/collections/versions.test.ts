@@ -17,7 +17,7 @@ import {
   unique,
 } from '../../../../src/app/collections/index.ts';
 import { afterEachTidy } from '../../../support/stores.ts';
-import { expectRefused, expectRows, openVersions } from '../../../support/versions.ts';
+import { expectRefused, expectRows, openVersions } from '../../../support/features/versions.ts';
 
 afterEachTidy();
 beforeEach(() => void vi.spyOn(console, 'warn').mockImplementation(() => {}));

@@ -7,7 +7,7 @@ import { afterEach, describe, expect, test } from 'vitest';
 import { type AutomergeDocument, document } from '../../../../src/app/documents/automerge.ts';
 import { type OpenOptions, open, type Store } from '../../../../src/index.ts';
 import { EFFORT } from '../../../support/effort.ts';
-import { scenes } from '../../../support/two-people.ts';
+import { scenes } from '../../../support/features/two-people.ts';
 
 interface Note {
   title?: string;

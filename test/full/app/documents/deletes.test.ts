@@ -8,7 +8,7 @@ import { HearsayProvider } from '../../../../src/app/documents/yjs.ts';
 import type { OpenOptions, Store } from '../../../../src/index.ts';
 import { runs } from '../../../support/effort.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { startProxy } from '../../../support/proxy.ts';
+import { startProxy } from '../../../support/network/proxy.ts';
 import { afterEachTidy, later, openStore, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -4,7 +4,7 @@ import * as Y from 'yjs';
 import { document } from '../../../../src/app/documents/automerge.ts';
 import { HearsayProvider } from '../../../../src/app/documents/yjs.ts';
 import { open, type Store } from '../../../../src/index.ts';
-import { FaultStorage } from '../../../support/fault-storage.ts';
+import { FaultStorage } from '../../../support/storage/fault-storage.ts';
 
 /** Runs `write`, fills the disk, and runs `read`. */
 async function onFullDisk(write: (store: Store) => Promise<void>, read: (store: Store) => Promise<void>) {

@@ -8,7 +8,7 @@ import { Client } from '../../../../src/api/client/index.ts';
 import { document } from '../../../../src/app/documents/automerge.ts';
 import { HearsayProvider } from '../../../../src/app/documents/yjs.ts';
 import { type ExportedItem, type OpenOptions, open, type Store } from '../../../../src/index.ts';
-import { run } from '../../../support/cli-process.ts';
+import { run } from '../../../support/processes/cli-process.ts';
 import { afterEachTidy, codeThrown, temporaryDir } from '../../../support/stores.ts';
 
 afterEachTidy();

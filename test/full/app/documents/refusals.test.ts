@@ -6,13 +6,13 @@ import * as Y from 'yjs';
 import { refusedActions, withheldWrites } from '../../../../src/app/accounts/index.ts';
 import { issueToken, generateKey, type OpenOptions, type Store } from '../../../../src/index.ts';
 import { open as openPage } from '../../../../src/browser/index.ts';
-import { fakeLocalStorage } from '../../../support/local-storage.ts';
-import { startDeadEnd } from '../../../support/valve.ts';
-import { openCluster } from '../../../support/spaces.ts';
+import { fakeLocalStorage } from '../../../support/browser/local-storage.ts';
+import { startDeadEnd } from '../../../support/network/valve.ts';
+import { openCluster } from '../../../support/features/spaces.ts';
 import { afterEachTidy, later, openStore, temporaryDir, until } from '../../../support/stores.ts';
 import { HearsayProvider } from '../../../../src/app/documents/yjs.ts';
-import { openProxied } from '../../../support/files.ts';
-import { type Editor, LIBRARIES, type } from '../../../support/editors.ts';
+import { openProxied } from '../../../support/features/files.ts';
+import { type Editor, LIBRARIES, type } from '../../../support/features/editors.ts';
 
 Object.assign(globalThis, { localStorage: fakeLocalStorage(), WebSocket });
 afterEachTidy();

@@ -6,7 +6,7 @@ import { document } from '../../../../src/app/documents/automerge.ts';
 import { HearsayProvider } from '../../../../src/app/documents/yjs.ts';
 import { undoHistory } from '../../../../src/app/live/index.ts';
 import type { Store } from '../../../../src/index.ts';
-import { openLeaf, openProxied } from '../../../support/files.ts';
+import { openLeaf, openProxied } from '../../../support/features/files.ts';
 import { afterEachTidy, until } from '../../../support/stores.ts';
 
 afterEachTidy();

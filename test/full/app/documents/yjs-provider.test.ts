@@ -9,7 +9,7 @@ import { document } from '../../../../src/app/documents/automerge.ts';
 import { HearsayProvider, type ProviderOptions } from '../../../../src/app/documents/yjs.ts';
 import { documentsAt } from '../../../../src/api/http/data/document-reader.ts';
 import type { Store } from '../../../../src/index.ts';
-import { startProxy } from '../../../support/proxy.ts';
+import { startProxy } from '../../../support/network/proxy.ts';
 import { afterEachTidy, later, openStore, until } from '../../../support/stores.ts';
 
 afterEachTidy();

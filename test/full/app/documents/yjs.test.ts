@@ -8,7 +8,7 @@ import * as Y from 'yjs';
 import { HearsayProvider } from '../../../../src/app/documents/yjs.ts';
 import { type OpenOptions, open, type Store } from '../../../../src/index.ts';
 import { EFFORT, runs } from '../../../support/effort.ts';
-import { scenes, TWO_PEOPLE } from '../../../support/two-people.ts';
+import { scenes, TWO_PEOPLE } from '../../../support/features/two-people.ts';
 
 /** All of them take a minute or two: `HEARSAY_TEST_EFFORT=100`. */
 const SCENES = EFFORT > 10 ? Infinity : 500 * (1 + EFFORT);

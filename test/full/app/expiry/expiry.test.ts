@@ -3,12 +3,12 @@ import { describe, expect, test } from 'vitest';
 import { Client } from '../../../../src/api/client/index.ts';
 import { expiringKey } from '../../../../src/app/expiry/index.ts';
 import type { Space, Store } from '../../../../src/index.ts';
-import { run } from '../../../support/cli-process.ts';
+import { run } from '../../../support/processes/cli-process.ts';
 import { collect } from '../../../support/collect.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { startProxy } from '../../../support/proxy.ts';
-import { clockShifter } from '../../../support/redis.ts';
-import { openCluster, openMember, PATIENT } from '../../../support/spaces.ts';
+import { startProxy } from '../../../support/network/proxy.ts';
+import { clockShifter } from '../../../support/api/redis.ts';
+import { openCluster, openMember, PATIENT } from '../../../support/features/spaces.ts';
 import { afterEachTidy, later, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();

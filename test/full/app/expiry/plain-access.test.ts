@@ -9,9 +9,9 @@ import { open, openReadOnly } from '../../../../src/index.ts';
 import { collect } from '../../../support/collect.ts';
 import { runs } from '../../../support/effort.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { startProxy } from '../../../support/proxy.ts';
-import { clockShifter, respOf, WITH_REDIS } from '../../../support/redis.ts';
-import { openMember, PATIENT } from '../../../support/spaces.ts';
+import { startProxy } from '../../../support/network/proxy.ts';
+import { clockShifter, respOf, WITH_REDIS } from '../../../support/api/redis.ts';
+import { openMember, PATIENT } from '../../../support/features/spaces.ts';
 import { afterEachTidy, later, openStore, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();

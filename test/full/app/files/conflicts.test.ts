@@ -10,9 +10,9 @@ import { undoHistory } from '../../../../src/app/live/index.ts';
 import { open } from '../../../../src/browser/open.ts';
 import { type ExportedItem, type OpenOptions, restore, type Space, type Store } from '../../../../src/index.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { contentsOf, fileRecordsIn, openLeaf, openMember, openProxied } from '../../../support/files.ts';
-import { fakeLocalStorage } from '../../../support/local-storage.ts';
-import { startProxy } from '../../../support/proxy.ts';
+import { contentsOf, fileRecordsIn, openLeaf, openMember, openProxied } from '../../../support/features/files.ts';
+import { fakeLocalStorage } from '../../../support/browser/local-storage.ts';
+import { startProxy } from '../../../support/network/proxy.ts';
 import { afterEachTidy, later, QUICK, temporaryDir, until } from '../../../support/stores.ts';
 
 Object.assign(globalThis, { localStorage: fakeLocalStorage(), WebSocket });

@@ -6,8 +6,8 @@ import { CHUNK_BYTES, OFFERED_REQUESTS_MAX } from '../../../../src/core/protocol
 import { generateKey, issueToken, open, type Space, type Store } from '../../../../src/index.ts';
 import type { Connection } from '../../../../src/platform/transport/contract.ts';
 import type * as Ws from '../../../../src/platform/transport/ws.ts';
-import { contentsOf, digestOf } from '../../../support/files.ts';
-import { SimulatedLine } from '../../../support/simulated-line.ts';
+import { contentsOf, digestOf } from '../../../support/features/files.ts';
+import { SimulatedLine } from '../../../support/network/simulated-line.ts';
 
 let line: SimulatedLine;
 /** The member's ends of the file connections, in the order of their arrival. */

@@ -8,8 +8,8 @@ import { filesOf, type Progress } from '../../../../src/app/files/index.ts';
 import { generateKey, issueToken, type OpenOptions, type Store } from '../../../../src/index.ts';
 import { FileContents } from '../../../../src/runtime/files/contents.ts';
 import { chunkCountOf, REQUESTS_MAX } from '../../../../src/core/protocol/files.ts';
-import { contentsOf, digestOf, digestOfBlob, openProxied } from '../../../support/files.ts';
-import { fakeLocalStorage } from '../../../support/local-storage.ts';
+import { contentsOf, digestOf, digestOfBlob, openProxied } from '../../../support/features/files.ts';
+import { fakeLocalStorage } from '../../../support/browser/local-storage.ts';
 import { afterEachTidy, later, openStore, until } from '../../../support/stores.ts';
 
 Object.assign(globalThis, { localStorage: fakeLocalStorage(), WebSocket });

@@ -22,8 +22,8 @@ import {
   openLeaf,
   openMember,
   openProxied,
-} from '../../../support/files.ts';
-import { findingsInDir } from '../../../support/findings.ts';
+} from '../../../support/features/files.ts';
+import { findingsInDir } from '../../../support/storage/findings.ts';
 import { afterEachTidy, openStore, QUICK, temporaryDir } from '../../../support/stores.ts';
 
 afterEachTidy();

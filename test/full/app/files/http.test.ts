@@ -10,10 +10,17 @@ import { createApi } from '../../../../src/api/http/api.ts';
 import { closeHttpServer, createHttpServer, listen } from '../../../../src/api/http/server/server.ts';
 import { FILE_BYTES_MAX, filesOf } from '../../../../src/app/files/index.ts';
 import { generateKey, type OpenOptions, type Rule, type Store } from '../../../../src/index.ts';
-import { Contract, type Document } from '../../../support/contract.ts';
+import { Contract, type Document } from '../../../support/api/contract.ts';
 import { collect } from '../../../support/collect.ts';
-import { contentsOf, digestOf, digestOfBlob, fileRecordsIn, openLeaf, openMember } from '../../../support/files.ts';
-import { holdersOf, openCluster } from '../../../support/spaces.ts';
+import {
+  contentsOf,
+  digestOf,
+  digestOfBlob,
+  fileRecordsIn,
+  openLeaf,
+  openMember,
+} from '../../../support/features/files.ts';
+import { holdersOf, openCluster } from '../../../support/features/spaces.ts';
 import { afterEachTidy, later, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();

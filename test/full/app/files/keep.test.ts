@@ -5,7 +5,7 @@ import { FileContents } from '../../../../src/runtime/files/contents.ts';
 import { Node } from '../../../../src/runtime/node/node.ts';
 import { type ContentsId, KEEP_MS } from '../../../../src/core/protocol/files.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { fileRecordsIn, NO_GRACE, openMember } from '../../../support/files.ts';
+import { fileRecordsIn, NO_GRACE, openMember } from '../../../support/features/files.ts';
 import { afterEachTidy } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -11,7 +11,7 @@ import { idOf } from '../../../../src/app/files/upload.ts';
 import { type FileRequest, requestIn } from '../../../../src/core/protocol/files.ts';
 import type { FilesFeature } from '../../../../src/api/store/features/feature.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { contentsOf, fileRecordsIn, openLeaf, openMember } from '../../../support/files.ts';
+import { contentsOf, fileRecordsIn, openLeaf, openMember } from '../../../support/features/files.ts';
 import { afterEachTidy, later, QUICK } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -25,10 +25,10 @@ import {
 } from '../../../../src/index.ts';
 import { hashOf } from '../../../../src/runtime/files/records.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { contentsOf, digestOf, digestOfBlob, fileRecordsIn, openLeaf } from '../../../support/files.ts';
-import { fakeLocalStorage } from '../../../support/local-storage.ts';
-import { startProxy } from '../../../support/proxy.ts';
-import { allSettled, type MemberOptions, openMember, PATIENT } from '../../../support/spaces.ts';
+import { contentsOf, digestOf, digestOfBlob, fileRecordsIn, openLeaf } from '../../../support/features/files.ts';
+import { fakeLocalStorage } from '../../../support/browser/local-storage.ts';
+import { startProxy } from '../../../support/network/proxy.ts';
+import { allSettled, type MemberOptions, openMember, PATIENT } from '../../../support/features/spaces.ts';
 import { afterEachTidy, codeOf, later, temporaryDir, until } from '../../../support/stores.ts';
 
 Object.assign(globalThis, { localStorage: fakeLocalStorage(), WebSocket });

@@ -8,8 +8,8 @@ import { filesOf } from '../../../../src/app/files/index.ts';
 import { PageDatabase, resultOf } from '../../../../src/app/files/page-database.ts';
 import { generateKey, type OpenOptions, type Store } from '../../../../src/index.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { contentsOf, digestOf, digestOfBlob, fileRecordsIn, openProxied } from '../../../support/files.ts';
-import { fakeLocalStorage } from '../../../support/local-storage.ts';
+import { contentsOf, digestOf, digestOfBlob, fileRecordsIn, openProxied } from '../../../support/features/files.ts';
+import { fakeLocalStorage } from '../../../support/browser/local-storage.ts';
 import { afterEachTidy, later, QUICK } from '../../../support/stores.ts';
 import { useVirtualClock } from '../../../support/virtual-clock.ts';
 

@@ -3,8 +3,8 @@ import { expect, test } from 'vitest';
 import { Client } from '../../../../src/api/client/index.ts';
 import type { Store } from '../../../../src/index.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { contentsOf, digestOf, digestOfBlob } from '../../../support/files.ts';
-import { allSettled, holdersOf, openCluster, openMember } from '../../../support/spaces.ts';
+import { contentsOf, digestOf, digestOfBlob } from '../../../support/features/files.ts';
+import { allSettled, holdersOf, openCluster, openMember } from '../../../support/features/spaces.ts';
 import { afterEachTidy } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -8,8 +8,15 @@ import { filesOf } from '../../../../src/app/files/index.ts';
 import { generateKey, issueToken, type OpenOptions, type Rule, type Store } from '../../../../src/index.ts';
 import { BLOBS_MAX, FileAllowance } from '../../../../src/runtime/files/allowance.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { contentsOf, digestOf, digestOfBlob, fileRecordsIn, openLeaf, openMember } from '../../../support/files.ts';
-import { fakeLocalStorage } from '../../../support/local-storage.ts';
+import {
+  contentsOf,
+  digestOf,
+  digestOfBlob,
+  fileRecordsIn,
+  openLeaf,
+  openMember,
+} from '../../../support/features/files.ts';
+import { fakeLocalStorage } from '../../../support/browser/local-storage.ts';
 import { afterEachTidy, codeOf, codeThrown, later, QUICK, until } from '../../../support/stores.ts';
 import { useVirtualClock } from '../../../support/virtual-clock.ts';
 

@@ -13,7 +13,7 @@ import { hostOf } from '../../../../crdts/handles/host-owner.ts';
 import type { Store } from '../../../../src/index.ts';
 import { Channels, CARRIER_WINDOW_BYTES } from '../../../../src/platform/transport/channels.ts';
 import { BUFFER_BYTES_MAX, type Connection } from '../../../../src/platform/transport/contract.ts';
-import { contentsOf, openMember } from '../../../support/files.ts';
+import { contentsOf, openMember } from '../../../support/features/files.ts';
 import { afterEachTidy, later, until } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -10,7 +10,7 @@ import { sealedDial } from '../../../../src/platform/transport/seal.ts';
 import { syncUrl } from '../../../../src/platform/transport/sync-url.ts';
 import { dialWebSocket } from '../../../../src/platform/transport/ws.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { contentsOf, digestOf, fileRecordsIn, openMember } from '../../../support/files.ts';
+import { contentsOf, digestOf, fileRecordsIn, openMember } from '../../../support/features/files.ts';
 import { afterEachTidy, codeOf, later, QUICK } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -23,10 +23,16 @@ import {
 } from '../../../../src/index.ts';
 import { hashOf } from '../../../../src/runtime/files/records.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { contentsOf, digestOf, digestOfBlob, fileRecordsIn } from '../../../support/files.ts';
-import { fakeLocalStorage } from '../../../support/local-storage.ts';
-import { startProxy } from '../../../support/proxy.ts';
-import { allSettled, holdersOf, type MemberOptions, openCluster, openMember } from '../../../support/spaces.ts';
+import { contentsOf, digestOf, digestOfBlob, fileRecordsIn } from '../../../support/features/files.ts';
+import { fakeLocalStorage } from '../../../support/browser/local-storage.ts';
+import { startProxy } from '../../../support/network/proxy.ts';
+import {
+  allSettled,
+  holdersOf,
+  type MemberOptions,
+  openCluster,
+  openMember,
+} from '../../../support/features/spaces.ts';
 import { afterEachTidy, codeOf, later, openStore, temporaryDir, until } from '../../../support/stores.ts';
 
 Object.assign(globalThis, { localStorage: fakeLocalStorage(), WebSocket });

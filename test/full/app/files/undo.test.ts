@@ -16,9 +16,16 @@ import { FileContents } from '../../../../src/runtime/files/contents.ts';
 import { CHUNK_BYTES, KEEP_MS } from '../../../../src/core/protocol/files.ts';
 import type { AskMember } from '../../../../src/api/store/features/feature.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { drain } from '../../../support/feeds.ts';
-import { contentsOf, digestOf, digestOfBlob, fileRecordsIn, openMember, openProxied } from '../../../support/files.ts';
-import { fakeLocalStorage } from '../../../support/local-storage.ts';
+import { drain } from '../../../support/features/feeds.ts';
+import {
+  contentsOf,
+  digestOf,
+  digestOfBlob,
+  fileRecordsIn,
+  openMember,
+  openProxied,
+} from '../../../support/features/files.ts';
+import { fakeLocalStorage } from '../../../support/browser/local-storage.ts';
 import { afterEachTidy, later, openStore, QUICK, temporaryDir, until } from '../../../support/stores.ts';
 
 Object.assign(globalThis, { localStorage: fakeLocalStorage(), WebSocket });

@@ -7,8 +7,8 @@ import { HearsayProvider } from '../../../../src/app/documents/yjs.ts';
 import type { Store } from '../../../../src/index.ts';
 import { live, undoHistory } from '../../../../src/app/live/index.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { fakeLocalStorage } from '../../../support/local-storage.ts';
-import { manualStore, syncAll } from '../../../support/manual-stores.ts';
+import { fakeLocalStorage } from '../../../support/browser/local-storage.ts';
+import { manualStore, syncAll } from '../../../support/features/manual-stores.ts';
 import { afterEachTidy, codeThrown, later, openStore } from '../../../support/stores.ts';
 
 afterEachTidy();

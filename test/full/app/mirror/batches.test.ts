@@ -7,8 +7,8 @@ import type { FeedOptions } from '../../../../src/runtime/feed/contract.ts';
 import { Random } from '../../../../src/testing/index.ts';
 import { SEED } from '../../../support/effort.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { QUIET, type Sql, startMirror, withPostgres } from '../../../support/mirror.ts';
-import { hasPostgres } from '../../../support/postgres.ts';
+import { QUIET, type Sql, startMirror, withPostgres } from '../../../support/servers/mirror.ts';
+import { hasPostgres } from '../../../support/servers/postgres.ts';
 import { afterEachTidy, later } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -3,9 +3,9 @@ import { describe, expect, test } from 'vitest';
 import { Client } from '../../../../src/api/client/index.ts';
 import { collection, defineCollection } from '../../../../src/app/collections/index.ts';
 import { mirror, type MirrorOptions } from '../../../../src/app/mirror/index.ts';
-import { QUIET, withPostgres } from '../../../support/mirror.ts';
-import { hasPostgres } from '../../../support/postgres.ts';
-import { openCluster } from '../../../support/spaces.ts';
+import { QUIET, withPostgres } from '../../../support/servers/mirror.ts';
+import { hasPostgres } from '../../../support/servers/postgres.ts';
+import { openCluster } from '../../../support/features/spaces.ts';
 import { afterEachTidy } from '../../../support/stores.ts';
 
 afterEachTidy();

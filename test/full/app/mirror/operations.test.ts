@@ -10,10 +10,10 @@ import { mirror } from '../../../../src/app/mirror/index.ts';
 import type { MirrorLimits } from '../../../../src/app/mirror/limits.ts';
 import { restore } from '../../../../src/index.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { QUIET, startMirror, withPostgres } from '../../../support/mirror.ts';
-import { hasPgBouncer, startPgBouncer } from '../../../support/pgbouncer.ts';
-import { hasPostgres } from '../../../support/postgres.ts';
-import { openMember } from '../../../support/spaces.ts';
+import { QUIET, startMirror, withPostgres } from '../../../support/servers/mirror.ts';
+import { hasPgBouncer, startPgBouncer } from '../../../support/servers/pgbouncer.ts';
+import { hasPostgres } from '../../../support/servers/postgres.ts';
+import { openMember } from '../../../support/features/spaces.ts';
 import { afterEachTidy, later, temporaryDir } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -5,8 +5,8 @@ import { mirror, type MirrorOptions, type MirrorSource } from '../../../../src/a
 import { open, type Space, type Store } from '../../../../src/index.ts';
 import { Random } from '../../../../src/testing/kit/random.ts';
 import { SEED } from '../../../support/effort.ts';
-import { QUIET, withPostgres } from '../../../support/mirror.ts';
-import { hasPostgres } from '../../../support/postgres.ts';
+import { QUIET, withPostgres } from '../../../support/servers/mirror.ts';
+import { hasPostgres } from '../../../support/servers/postgres.ts';
 import { afterEachTidy, temporaryDir } from '../../../support/stores.ts';
 
 afterEachTidy();

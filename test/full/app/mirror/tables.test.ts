@@ -18,9 +18,9 @@ import {
 import { mirror, type MirrorOptions } from '../../../../src/app/mirror/index.ts';
 import type { Store, Value } from '../../../../src/index.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { columnsOf, QUIET, startMirror, withPostgres } from '../../../support/mirror.ts';
-import { hasPostgres } from '../../../support/postgres.ts';
-import { openMember } from '../../../support/spaces.ts';
+import { columnsOf, QUIET, startMirror, withPostgres } from '../../../support/servers/mirror.ts';
+import { hasPostgres } from '../../../support/servers/postgres.ts';
+import { openMember } from '../../../support/features/spaces.ts';
 import { afterEachTidy } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -6,8 +6,8 @@ import { Collections } from '../../../../src/app/mirror/collections.ts';
 import type { MirrorOptions } from '../../../../src/app/mirror/index.ts';
 import { Random } from '../../../../src/testing/kit/random.ts';
 import { SEED } from '../../../support/effort.ts';
-import { startMirror, withPostgres } from '../../../support/mirror.ts';
-import { hasPostgres } from '../../../support/postgres.ts';
+import { startMirror, withPostgres } from '../../../support/servers/mirror.ts';
+import { hasPostgres } from '../../../support/servers/postgres.ts';
 import { afterEachTidy, openStore, temporaryDir } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -14,8 +14,8 @@ import { generateKey, issueToken, type Store } from '../../../../src/index.ts';
 import { SUBPROTOCOL } from '../../../../src/platform/transport/contract.ts';
 import { type DevNodeOptions, hearsay, offline } from '../../../../src/app/vite/index.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { ask } from '../../../support/http-fake.ts';
-import { reservePort } from '../../../support/ports.ts';
+import { ask } from '../../../support/api/http-fake.ts';
+import { reservePort } from '../../../support/network/ports.ts';
 import { afterEachTidy, later, openStore, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();

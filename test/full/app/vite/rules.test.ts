@@ -6,7 +6,7 @@ import { expect, test } from 'vitest';
 import { Client } from '../../../../src/api/client/index.ts';
 import { generateKey, type Store } from '../../../../src/index.ts';
 import { hearsay } from '../../../../src/app/vite/index.ts';
-import { startProvider } from '../../../support/oidc-provider.ts';
+import { startProvider } from '../../../support/servers/oidc-provider.ts';
 import { afterEachTidy, codeOf, later, openStore, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -23,7 +23,7 @@ import { find } from '../../../../src/core/inspect/find.ts';
 import { Journal } from '../../../../src/core/inspect/journal.ts';
 import { pending } from '../../../../src/core/inspect/pending.ts';
 import { duration } from '../../../../src/core/inspect/subject.ts';
-import { type WireNode, World } from '../../../support/wire.ts';
+import { type WireNode, World } from '../../../support/replicas/wire.ts';
 
 // ---------------------------------------------------------------- histories
 

@@ -11,8 +11,8 @@ import { keyPrefix, typed } from '../../../../crdts/encoding/path.ts';
 import type { OrderedStore } from '../../../../crdts/ordered/store.ts';
 import { openLmdb } from '../../../../src/platform/storage/lmdb/lmdb.ts';
 import { compact, type ExportedItem, open, openReadOnly, type Store, type WatchChange } from '../../../../src/index.ts';
-import { FaultStorage } from '../../../support/fault-storage.ts';
-import { findingsInDir } from '../../../support/findings.ts';
+import { FaultStorage } from '../../../support/storage/fault-storage.ts';
+import { findingsInDir } from '../../../support/storage/findings.ts';
 import { afterEachTidy, codeOf, codeThrown, openStore, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();

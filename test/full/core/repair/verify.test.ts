@@ -14,8 +14,8 @@ import { bucketOf } from '../../../../src/core/repair/fingerprint.ts';
 import { corruptionOf } from '../../../../src/core/inspect/corruption.ts';
 import { FINDINGS_MAX, MEANINGS, type Verified, verify } from '../../../../src/core/inspect/verify.ts';
 import type { VerifyProgress } from '../../../../src/core/inspect/reports.ts';
-import { changeDots } from '../../../support/dots.ts';
-import { World, type WireNode } from '../../../support/wire.ts';
+import { changeDots } from '../../../support/storage/dots.ts';
+import { World, type WireNode } from '../../../support/replicas/wire.ts';
 import { codeThrown } from '../../../support/stores.ts';
 
 const hash = (bytes: Uint8Array): Uint8Array => createHash('sha256').update(bytes).digest();

@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import type { LinkId } from '../../../../src/core/protocol/terms.ts';
 import { runs } from '../../../support/effort.ts';
-import { type Sent, type WireNode, World } from '../../../support/wire.ts';
+import { type Sent, type WireNode, World } from '../../../support/replicas/wire.ts';
 
 /** For each member, the members that it joins. */
 type Joins = readonly (readonly number[])[];

@@ -4,8 +4,8 @@ import { endOfPrefix, SYSTEM } from '../../../../crdts/encoding/path.ts';
 import { registerValue } from '../../../../crdts/types/register.ts';
 import { generateKey, issueToken, open, type Store } from '../../../../src/index.ts';
 import { engineOf } from '../../../../src/testing/app/ledger.ts';
-import { startProxy } from '../../../support/proxy.ts';
-import { buildRelease, hasRelease } from '../../../support/released.ts';
+import { startProxy } from '../../../support/network/proxy.ts';
+import { buildRelease, hasRelease } from '../../../support/releases/released.ts';
 import { afterEachTidy, later, openStore, QUICK, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();

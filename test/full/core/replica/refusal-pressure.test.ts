@@ -6,7 +6,7 @@ import { setRegister } from '../../../../crdts/types/register.ts';
 import { roleInNodeWith } from '../../../../src/core/replica/roles.ts';
 import type { ReadingRule, Rule } from '../../../../src/core/replica/rules/validation/rule.ts';
 import { refusalsIn } from '../../../../src/core/replica/outcomes/stored-refusals.ts';
-import { World } from '../../../support/wire.ts';
+import { World } from '../../../support/replicas/wire.ts';
 
 function offline() {
   const world = new World();

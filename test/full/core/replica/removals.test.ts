@@ -6,10 +6,10 @@ import { describe, expect, test, vi } from 'vitest';
 import { Removals } from '../../../../src/core/replica/data/removals.ts';
 import { Progress } from '../../../../src/core/replica/progress.ts';
 import { openReadOnly, restore, type Store } from '../../../../src/index.ts';
-import { FaultStorage } from '../../../support/fault-storage.ts';
-import { findingsInDir } from '../../../support/findings.ts';
+import { FaultStorage } from '../../../support/storage/fault-storage.ts';
+import { findingsInDir } from '../../../support/storage/findings.ts';
 import { afterEachTidy, codeOf, later, openStore, temporaryDir, until } from '../../../support/stores.ts';
-import { startValve } from '../../../support/valve.ts';
+import { startValve } from '../../../support/network/valve.ts';
 
 afterEachTidy();
 

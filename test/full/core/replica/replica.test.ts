@@ -13,8 +13,8 @@ import { decodeFrame, encodeMessage } from '../../../../src/core/protocol/codec.
 import { encodeClock } from '../../../../src/core/sync/clocks/wire-clock.ts';
 import { FRAME_BYTES_MAX, WINDOW_BYTES_MAX } from '../../../../src/core/protocol/messages.ts';
 import { runs } from '../../../support/effort.ts';
-import { ScriptedPeer } from '../../../support/scripted-peer.ts';
-import { World, type WireNode } from '../../../support/wire.ts';
+import { ScriptedPeer } from '../../../support/replicas/scripted-peer.ts';
+import { World, type WireNode } from '../../../support/replicas/wire.ts';
 
 const status = (world: World, index: number) => {
   const node = world.nodes[index];

@@ -8,7 +8,7 @@ import type { ReplicaOptions } from '../../../../src/core/replica/contract.ts';
 import { Random } from '../../../../src/testing/kit/random.ts';
 import { runs } from '../../../support/effort.ts';
 import { nextSeed } from '../../../support/seeds.ts';
-import { type WireNode, World } from '../../../support/wire.ts';
+import { type WireNode, World } from '../../../support/replicas/wire.ts';
 
 /** A letter is a prefix. */
 function grantOf(write: string, read = ''): Grant {

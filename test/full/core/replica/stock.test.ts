@@ -13,7 +13,7 @@ import { decodeFrame, encodeMessage } from '../../../../src/core/protocol/codec.
 import type { ReplicaOptions } from '../../../../src/core/replica/contract.ts';
 import { refusalsIn } from '../../../../src/core/replica/outcomes/stored-refusals.ts';
 import { Random } from '../../../../src/testing/kit/random.ts';
-import { type Sent, type WireNode, World } from '../../../support/wire.ts';
+import { type Sent, type WireNode, World } from '../../../support/replicas/wire.ts';
 import { runs, SEED } from '../../../support/effort.ts';
 
 const TEAPOT = typed(keyPrefix('teapot'), 'map');

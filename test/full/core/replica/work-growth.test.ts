@@ -13,7 +13,7 @@ import { pending } from '../../../../src/core/inspect/pending.ts';
 import { Feed } from '../../../../src/core/replica/data/feed.ts';
 import { roleInNodeWith } from '../../../../src/core/replica/roles.ts';
 import { encodeClock } from '../../../../src/core/sync/clocks/wire-clock.ts';
-import { actorOf, chain, Flood, live, record, reset, times, tombstone } from '../../../support/flood.ts';
+import { actorOf, chain, Flood, live, record, reset, times, tombstone } from '../../../support/replicas/flood.ts';
 import { workOf } from '../../../support/work.ts';
 
 const registerAt = (key: string): Path => typed(keyPrefix(key), 'register');

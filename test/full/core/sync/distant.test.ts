@@ -10,10 +10,10 @@ import {
   URL,
   within,
   writeRows,
-} from '../../../support/line-stores.ts';
+} from '../../../support/network/line-stores.ts';
 
 vi.mock('../../../../src/platform/transport/ws.ts', async (original) =>
-  (await import('../../../support/simulated-line.ts')).overCurrentLine(await original()),
+  (await import('../../../support/network/simulated-line.ts')).overCurrentLine(await original()),
 );
 
 const ROUND_TRIP_MS = 200;

@@ -10,7 +10,7 @@ import { compress } from '../../../../src/core/protocol/compression.ts';
 import { WINDOW_BYTES_MAX } from '../../../../src/core/protocol/messages.ts';
 import { RoundCompressor } from '../../../../src/core/sync/rounds/compressed-rounds.ts';
 import type { Link } from '../../../../src/core/sync/link.ts';
-import { type Sent, type WireNode, World } from '../../../support/wire.ts';
+import { type Sent, type WireNode, World } from '../../../support/replicas/wire.ts';
 
 const ROWS = 3_000;
 

@@ -9,7 +9,7 @@ import { FRAME_BYTES_MAX } from '../../../../src/core/protocol/messages.ts';
 import { Random } from '../../../../src/testing/kit/random.ts';
 import { actorOf } from '../../../support/arbitraries.ts';
 import { runs } from '../../../support/effort.ts';
-import { type WireNode, World } from '../../../support/wire.ts';
+import { type WireNode, World } from '../../../support/replicas/wire.ts';
 
 const FILLER = 'x'.repeat(100);
 

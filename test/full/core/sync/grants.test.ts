@@ -1,5 +1,5 @@
 /** What a member accepts from a leaf and sends to it, for honest leaves with tokens and for malicious ones. */
-import { nodeRecordsOf } from '../../../support/node-records.ts';
+import { nodeRecordsOf } from '../../../support/replicas/node-records.ts';
 import { type LinkId, unhex } from '../../../../src/core/protocol/terms.ts';
 import { describe, expect, it } from 'vitest';
 import { fromByteString, toByteString, Writer } from '../../../../crdts/encoding/bytes.ts';
@@ -17,7 +17,7 @@ import { decodeMessage, encodeMessage } from '../../../../src/core/protocol/code
 import type { Begin, Hello, Message } from '../../../../src/core/protocol/messages.ts';
 import { Operations } from '../../../../src/core/quorum/operations.ts';
 import { encodeClock } from '../../../../src/core/sync/clocks/wire-clock.ts';
-import { World, type WireNode } from '../../../support/wire.ts';
+import { World, type WireNode } from '../../../support/replicas/wire.ts';
 
 const CLUSTER = '11'.repeat(16);
 const LEAF = 'ee'.repeat(16);

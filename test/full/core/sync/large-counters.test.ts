@@ -11,7 +11,7 @@ import { CauseWait } from '../../../../src/app/live/cause-wait.ts';
 import { decodeFrame, encodeMessage } from '../../../../src/core/protocol/codec.ts';
 import { Replica } from '../../../../src/core/replica/replica.ts';
 import { simulate } from '../../../../src/testing/core/simulate.ts';
-import { type WireNode, World } from '../../../support/wire.ts';
+import { type WireNode, World } from '../../../support/replicas/wire.ts';
 
 const PATH = typed(keyPrefix('visits'), 'counter');
 

@@ -7,8 +7,8 @@ import { MemoryStore } from '../../../../crdts/ordered/memory.ts';
 import type { Key, RangeOptions } from '../../../../crdts/ordered/store.ts';
 import { decodeFrame, encodeMessage } from '../../../../src/core/protocol/codec.ts';
 import type { Message } from '../../../../src/core/protocol/messages.ts';
-import { age } from '../../../support/ageing.ts';
-import { type Sent, type WireNode, World } from '../../../support/wire.ts';
+import { age } from '../../../support/storage/ageing.ts';
+import { type Sent, type WireNode, World } from '../../../support/replicas/wire.ts';
 
 const OLD = 2_000;
 

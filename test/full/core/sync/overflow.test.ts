@@ -7,7 +7,7 @@ import { removeRecord, setRegister } from '../../../../crdts/types/register.ts';
 import { roleInNodeWith } from '../../../../src/core/replica/roles.ts';
 import { Random } from '../../../../src/testing/kit/random.ts';
 import { runs, SEED } from '../../../support/effort.ts';
-import { type WireNode, World } from '../../../support/wire.ts';
+import { type WireNode, World } from '../../../support/replicas/wire.ts';
 
 const makeRole = roleInNodeWith([({ newValue }) => newValue !== 'bad']);
 const LEAF = { role: 'leaf', historyBytes: 1_500 } as const;

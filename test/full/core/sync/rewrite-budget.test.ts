@@ -7,9 +7,9 @@ import { type Entry, NO_BYTES, type SentRecord, writeRecords } from '../../../..
 import { encodeValue } from '../../../../crdts/types/register.ts';
 import { roleInNodeWith } from '../../../../src/core/replica/roles.ts';
 import { encodeClock } from '../../../../src/core/sync/clocks/wire-clock.ts';
-import { chain, Flood, live, record, times } from '../../../support/flood.ts';
-import { ScriptedPeer } from '../../../support/scripted-peer.ts';
-import { World } from '../../../support/wire.ts';
+import { chain, Flood, live, record, times } from '../../../support/replicas/flood.ts';
+import { ScriptedPeer } from '../../../support/replicas/scripted-peer.ts';
+import { World } from '../../../support/replicas/wire.ts';
 
 const TOO_OFTEN = 'refused: large record changed too often';
 const registerAt = (key: string): Path => typed(keyPrefix(key), 'register');

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { Reader } from '../../../../crdts/encoding/bytes.ts';
 import { readRecords } from '../../../../crdts/records/record.ts';
-import { type WireNode, World } from '../../../support/wire.ts';
+import { type WireNode, World } from '../../../support/replicas/wire.ts';
 
 const RECORDS = 6_000;
 

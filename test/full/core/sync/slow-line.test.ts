@@ -13,11 +13,11 @@ import {
   URL,
   within,
   writeRows,
-} from '../../../support/line-stores.ts';
-import { World } from '../../../support/wire.ts';
+} from '../../../support/network/line-stores.ts';
+import { World } from '../../../support/replicas/wire.ts';
 
 vi.mock('../../../../src/platform/transport/ws.ts', async (original) =>
-  (await import('../../../support/simulated-line.ts')).overCurrentLine(await original()),
+  (await import('../../../support/network/simulated-line.ts')).overCurrentLine(await original()),
 );
 
 /** 16 kbit/s. */

@@ -16,8 +16,8 @@ import type { ReadingRule, Rule } from '../../../../src/core/replica/rules/valid
 import { diff, patch } from '../../../../src/core/sync/upload/diff.ts';
 import { type Batch, BatchWriter, readBatches } from '../../../../src/core/sync/upload/format.ts';
 import { encodeClock } from '../../../../src/core/sync/clocks/wire-clock.ts';
-import { findingsIn } from '../../../support/findings.ts';
-import { type WireNode, World } from '../../../support/wire.ts';
+import { findingsIn } from '../../../support/storage/findings.ts';
+import { type WireNode, World } from '../../../support/replicas/wire.ts';
 
 const pathOf = (key: string) => typed(keyPrefix(key), 'register');
 

@@ -1,7 +1,7 @@
 /** The first sync of a store that has been used. Each overwritten write is a gap in the clocks until the round completes. */
 import { expect, test, vi } from 'vitest';
 import { Clock } from '../../../../crdts/causality/clock.ts';
-import { type WireNode, World } from '../../../support/wire.ts';
+import { type WireNode, World } from '../../../support/replicas/wire.ts';
 
 const KEY_COUNT = 20_000;
 const OPTIONS = { cluster: '11'.repeat(16) };

@@ -5,11 +5,11 @@ import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import type { Page } from 'playwright-core';
 import { expect, test } from 'vitest';
-import { appEnvironment, startDev, VITE } from '../../../support/apps.ts';
-import { findBrowser, Profile } from '../../../support/browser.ts';
+import { appEnvironment, startDev, VITE } from '../../../support/templates/apps.ts';
+import { findBrowser, Profile } from '../../../support/browser/browser.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { repository } from '../../../support/package.ts';
-import { startProxy } from '../../../support/proxy.ts';
+import { repository } from '../../../support/templates/package.ts';
+import { startProxy } from '../../../support/network/proxy.ts';
 import { afterEachTidy, later, temporaryDir } from '../../../support/stores.ts';
 
 afterEachTidy();

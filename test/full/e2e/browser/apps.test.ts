@@ -3,12 +3,12 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Page } from 'playwright-core';
 import { describe, expect, test } from 'vitest';
-import { startDev, VITE } from '../../../support/apps.ts';
-import { run, startNode } from '../../../support/cli-process.ts';
+import { startDev, VITE } from '../../../support/templates/apps.ts';
+import { run, startNode } from '../../../support/processes/cli-process.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { checkTypes, create, edit, exec, fitsScreen, phones } from '../../../support/new-app.ts';
+import { checkTypes, create, edit, exec, fitsScreen, phones } from '../../../support/templates/new-app.ts';
 import { afterEachTidy, later } from '../../../support/stores.ts';
-import { testTodoApp } from '../../../support/todo-app.ts';
+import { testTodoApp } from '../../../support/templates/todo-app.ts';
 
 afterEachTidy();
 

@@ -8,10 +8,10 @@ import { collection } from '../../../../src/app/collections/index.ts';
 import { generateKey, issueToken, type OpenOptions } from '../../../../src/index.ts';
 import type { App, State } from '../../../support/bindings/app.ts';
 import { tasks } from '../../../support/bindings/tasks.ts';
-import { findBrowser } from '../../../support/browser.ts';
-import { bundledSite } from '../../../support/bundled-site.ts';
+import { findBrowser } from '../../../support/browser/browser.ts';
+import { bundledSite } from '../../../support/browser/bundled-site.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { startProxy } from '../../../support/proxy.ts';
+import { startProxy } from '../../../support/network/proxy.ts';
 import { afterEachTidy, later, openStore } from '../../../support/stores.ts';
 
 afterEachTidy();

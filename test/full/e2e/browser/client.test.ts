@@ -16,7 +16,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { AS_SHIPPED } from '../../../../bench/apps/bundle.ts';
 import { createToken } from '../../../../src/platform/auth/issuer.ts';
 import { generateKey, open } from '../../../../src/index.ts';
-import { findBrowser } from '../../../support/browser.ts';
+import { findBrowser } from '../../../support/browser/browser.ts';
 
 const repository = fileURLToPath(new URL('../../../..', import.meta.url));
 

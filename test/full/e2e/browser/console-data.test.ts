@@ -5,9 +5,9 @@ import { Doc } from 'yjs';
 import { fromByteString, toByteString } from '../../../../crdts/encoding/bytes.ts';
 import { generateKey } from '../../../../src/index.ts';
 import { HearsayProvider } from '../../../../src/app/documents/yjs.ts';
-import { consoleBrowser, hasChromium, openNode } from '../../../support/console.ts';
-import { FaultStorage } from '../../../support/fault-storage.ts';
-import { openMember } from '../../../support/spaces.ts';
+import { consoleBrowser, hasChromium, openNode } from '../../../support/browser/console.ts';
+import { FaultStorage } from '../../../support/storage/fault-storage.ts';
+import { openMember } from '../../../support/features/spaces.ts';
 
 const browser = consoleBrowser();
 const hashOf = (params: Record<string, string>): string => `#/data?${new URLSearchParams(params).toString()}`;

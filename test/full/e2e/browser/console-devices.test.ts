@@ -6,8 +6,8 @@ import { encode } from 'uqr';
 import { describe, expect, test, vi } from 'vitest';
 import { Client } from '../../../../src/api/client/index.ts';
 import { generateKey, type OpenOptions, type Store } from '../../../../src/index.ts';
-import { consoleBrowser, hasChromium, openNode, PHONE, urlOf } from '../../../support/console.ts';
-import { openCluster } from '../../../support/spaces.ts';
+import { consoleBrowser, hasChromium, openNode, PHONE, urlOf } from '../../../support/browser/console.ts';
+import { openCluster } from '../../../support/features/spaces.ts';
 import { openStore, temporaryDir, until } from '../../../support/stores.ts';
 
 const browser = consoleBrowser();

@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { describe, expect, test, vi } from 'vitest';
 import { generateKey, restore } from '../../../../src/index.ts';
-import { consoleBrowser, hasChromium, openNode, PHONE, urlOf } from '../../../support/console.ts';
+import { consoleBrowser, hasChromium, openNode, PHONE, urlOf } from '../../../support/browser/console.ts';
 import { openStore, temporaryDir } from '../../../support/stores.ts';
 
 const browser = consoleBrowser();

@@ -1,7 +1,7 @@
 /** The recovery window in the console, in Chromium. */
 import { expect, test } from 'vitest';
-import { consoleBrowser, hasChromium } from '../../../support/console.ts';
-import { memberWithDevices, ODD_NAME } from '../../../support/recovery-devices.ts';
+import { consoleBrowser, hasChromium } from '../../../support/browser/console.ts';
+import { memberWithDevices, ODD_NAME } from '../../../support/features/recovery-devices.ts';
 
 const browser = consoleBrowser();
 

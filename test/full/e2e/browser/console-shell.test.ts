@@ -8,8 +8,8 @@ import type { Page } from 'playwright-core';
 import { describe, expect, test } from 'vitest';
 import { Client } from '../../../../src/api/client/index.ts';
 import { generateKey, type Store } from '../../../../src/index.ts';
-import { consoleBrowser, hasChromium, openNode, PHONE, urlOf } from '../../../support/console.ts';
-import { startProxy } from '../../../support/proxy.ts';
+import { consoleBrowser, hasChromium, openNode, PHONE, urlOf } from '../../../support/browser/console.ts';
+import { startProxy } from '../../../support/network/proxy.ts';
 import { later, temporaryDir } from '../../../support/stores.ts';
 
 const browser = consoleBrowser();

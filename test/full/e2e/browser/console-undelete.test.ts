@@ -1,6 +1,6 @@
 /** The console's undelete in Chromium, on a real node. */
 import { describe, expect, test } from 'vitest';
-import { consoleBrowser, hasChromium, openNode } from '../../../support/console.ts';
+import { consoleBrowser, hasChromium, openNode } from '../../../support/browser/console.ts';
 import { temporaryDir } from '../../../support/stores.ts';
 
 const browser = consoleBrowser();

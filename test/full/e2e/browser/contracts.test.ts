@@ -3,8 +3,8 @@
  * the page's WebSocket, and the laws of the types. Each test in the page is reported as one test here.
  */
 import { describe, expect, test } from 'vitest';
-import { BROWSERS } from '../../../support/browsers.ts';
-import { type Result, resultsOf } from '../../../support/suite-server.ts';
+import { BROWSERS } from '../../../support/browser/browsers.ts';
+import { type Result, resultsOf } from '../../../support/browser/suite-server.ts';
 
 async function resultsIn({ command, Profile }: (typeof BROWSERS)[number]): Promise<Result[]> {
   if (command === undefined) return [];

@@ -5,7 +5,7 @@ import { expect, test } from 'vitest';
 import * as Y from 'yjs';
 import { HearsayProvider } from '../../../../src/app/documents/yjs.ts';
 import { generateKey, open, type Store } from '../../../../src/index.ts';
-import { findBrowser, openTab, Profile, serveSite } from '../../../support/browser.ts';
+import { findBrowser, openTab, Profile, serveSite } from '../../../support/browser/browser.ts';
 import { afterEachTidy, later } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -8,9 +8,9 @@ import { expect, test } from 'vitest';
 import { type Files, filesOf } from '../../../../src/app/files/index.ts';
 import { generateKey, type OpenOptions, restore, type Store } from '../../../../src/index.ts';
 import type { undoHistory } from '../../../../src/app/live/index.ts';
-import { findBrowser, openTab, Profile, serveSite, type Tab } from '../../../support/browser.ts';
+import { findBrowser, openTab, Profile, serveSite, type Tab } from '../../../support/browser/browser.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { contentsOf, digestOf, digestOfBlob, openMember, openProxied } from '../../../support/files.ts';
+import { contentsOf, digestOf, digestOfBlob, openMember, openProxied } from '../../../support/features/files.ts';
 import { afterEachTidy, later, temporaryDir } from '../../../support/stores.ts';
 
 afterEachTidy();
@@ -27,7 +27,7 @@ declare const files: Files;
 async function appScript(): Promise<string> {
   const { outputFiles } = await build({
     absWorkingDir: fileURLToPath(new URL('../../../..', import.meta.url)),
-    entryPoints: ['test/support/files-page.ts'],
+    entryPoints: ['test/support/browser/files-page.ts'],
     bundle: true,
     write: false,
     format: 'esm',

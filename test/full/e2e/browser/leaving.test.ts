@@ -3,9 +3,16 @@ import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vite
 import { Rescue, rescued } from '../../../../src/browser/storage/rescue.ts';
 import type { Order } from '../../../../src/browser/tabs/tabs.ts';
 import type { OpenOptions, Store } from '../../../../src/index.ts';
-import { findWholeBrowser, openTab, Profile, serveSite, type Site, type Tab } from '../../../support/browser.ts';
+import {
+  findWholeBrowser,
+  openTab,
+  Profile,
+  serveSite,
+  type Site,
+  type Tab,
+} from '../../../support/browser/browser.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { fakeLocalStorage } from '../../../support/local-storage.ts';
+import { fakeLocalStorage } from '../../../support/browser/local-storage.ts';
 
 /** Globals of the page. */
 declare const hearsay: { open(options: OpenOptions): Promise<Store> };

@@ -3,8 +3,8 @@ import { join } from 'node:path';
 import { build } from 'vite';
 import { expect, test } from 'vitest';
 import { offline } from '../../../../src/app/vite/index.ts';
-import { findBrowser, Profile } from '../../../support/browser.ts';
-import { startHost, writeFiles } from '../../../support/static-host.ts';
+import { findBrowser, Profile } from '../../../support/browser/browser.ts';
+import { startHost, writeFiles } from '../../../support/browser/static-host.ts';
 import { afterEachTidy, later, temporaryDir } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -9,11 +9,11 @@ import { describe, expect, test } from 'vitest';
 import { collection } from '../../../../src/app/collections/index.ts';
 import { generateKey, type Store } from '../../../../src/index.ts';
 import { StoreProvider, type StoreProviderProps } from '../../../../src/app/react/index.ts';
-import { findBrowser } from '../../../support/browser.ts';
+import { findBrowser } from '../../../support/browser/browser.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { Summary, tasks } from '../../../support/react-app.tsx';
-import type { App } from '../../../support/react-page.tsx';
-import { bundledSite } from '../../../support/bundled-site.ts';
+import { Summary, tasks } from '../../../support/browser/react-app.tsx';
+import type { App } from '../../../support/browser/react-page.tsx';
+import { bundledSite } from '../../../support/browser/bundled-site.ts';
 import { afterEachTidy, later, openStore } from '../../../support/stores.ts';
 
 afterEachTidy();
@@ -61,7 +61,7 @@ describe.skipIf(command === undefined).each([
   ['plain', []],
   ['compiled', [reactCompiler]],
 ])('%s components', (_, plugins) => {
-  const site = bundledSite('test/support/react-page.tsx', { plugins });
+  const site = bundledSite('test/support/browser/react-page.tsx', { plugins });
   let storeCount = 0;
 
   /** Starts a node with `count` rows. The first tab leads, and later ones follow. */

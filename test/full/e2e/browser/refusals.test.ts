@@ -2,7 +2,7 @@
 import type * as Hearsay from '../../../../src/index.ts';
 import { expect, test } from 'vitest';
 import { generateKey } from '../../../../src/index.ts';
-import { findBrowser, Profile, serveSite } from '../../../support/browser.ts';
+import { findBrowser, Profile, serveSite } from '../../../support/browser/browser.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { afterEachTidy, later, openStore } from '../../../support/stores.ts';
 

@@ -2,12 +2,12 @@
 import { build } from 'esbuild';
 import { expect, test } from 'vitest';
 import { issueToken, generateKey } from '../../../../src/index.ts';
-import { findWholeBrowser, serveSite } from '../../../support/browser.ts';
-import { RawChromium, type RawTab } from '../../../support/devtools.ts';
+import { findWholeBrowser, serveSite } from '../../../support/browser/browser.ts';
+import { RawChromium, type RawTab } from '../../../support/browser/devtools.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { openMember } from '../../../support/files.ts';
-import { repository } from '../../../support/package.ts';
-import type { App } from '../../../support/react-page.tsx';
+import { openMember } from '../../../support/features/files.ts';
+import { repository } from '../../../support/templates/package.ts';
+import type { App } from '../../../support/browser/react-page.tsx';
 import { afterEachTidy, later } from '../../../support/stores.ts';
 
 afterEachTidy();
@@ -21,7 +21,7 @@ test.skipIf(command === undefined)(
   async () => {
     const { outputFiles } = await build({
       absWorkingDir: repository,
-      entryPoints: ['test/support/react-page.tsx'],
+      entryPoints: ['test/support/browser/react-page.tsx'],
       bundle: true,
       write: false,
       format: 'esm',

@@ -2,12 +2,12 @@
 import type { Page } from 'playwright-core';
 import { describe, expect, test } from 'vitest';
 import { generateKey, issueToken } from '../../../../src/index.ts';
-import { findBrowser } from '../../../support/browser.ts';
+import { findBrowser } from '../../../support/browser/browser.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { openProxied } from '../../../support/files.ts';
-import { bundledSite } from '../../../support/bundled-site.ts';
+import { openProxied } from '../../../support/features/files.ts';
+import { bundledSite } from '../../../support/browser/bundled-site.ts';
 import { afterEachTidy } from '../../../support/stores.ts';
-import type { App } from '../../../support/unsent-page.tsx';
+import type { App } from '../../../support/browser/unsent-page.tsx';
 
 afterEachTidy();
 
@@ -20,7 +20,7 @@ const shows = (page: Page, text: string): Promise<void> =>
 const withoutCopies = (page: Page): Promise<string[]> => page.evaluate(() => app.withoutCopies(['a', 'b', 'c', 'd']));
 
 describe.skipIf(findBrowser() === undefined)('a list with marks', () => {
-  const site = bundledSite('test/support/unsent-page.tsx', {});
+  const site = bundledSite('test/support/browser/unsent-page.tsx', {});
 
   test('is right offline, after a reload, in a second tab, and after the upload', async () => {
     const key = generateKey();

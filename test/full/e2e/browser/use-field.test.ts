@@ -3,10 +3,10 @@ import { build } from 'esbuild';
 import type { BrowserContext, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { generateKey, type Rule, type Value } from '../../../../src/index.ts';
-import { findBrowser, Profile, serveSite, type Site } from '../../../support/browser.ts';
+import { findBrowser, Profile, serveSite, type Site } from '../../../support/browser/browser.ts';
 import { eventually } from '../../../support/eventually.ts';
-import type { App } from '../../../support/field-page.tsx';
-import { repository } from '../../../support/package.ts';
+import type { App } from '../../../support/browser/field-page.tsx';
+import { repository } from '../../../support/templates/package.ts';
 import { afterEachTidy, later, openStore } from '../../../support/stores.ts';
 
 afterEachTidy();
@@ -23,7 +23,7 @@ describe.skipIf(command === undefined)('an input bound with useField', () => {
   let storeCount = 0;
   beforeAll(async () => {
     browser = await (profile = new Profile(command as string)).start();
-    const entryPoints = ['test/support/field-page.tsx'];
+    const entryPoints = ['test/support/browser/field-page.tsx'];
     const options = { absWorkingDir: repository, entryPoints, bundle: true, format: 'esm', target: 'es2022' } as const;
     site = await serveSite(undefined, (await build({ ...options, write: false })).outputFiles[0]?.text);
   });

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { createServer, type Plugin } from 'vite';
 import { expect, test } from 'vitest';
 import { hearsay } from '../../../../src/app/vite/index.ts';
-import { findBrowser, Profile } from '../../../support/browser.ts';
+import { findBrowser, Profile } from '../../../support/browser/browser.ts';
 import { afterEachTidy, later, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -3,8 +3,8 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { tableText } from '../../../../bin/formats/agreement-text.ts';
 import { generateKey, type Store } from '../../../../src/index.ts';
-import { countWaits, intercept, soleVoter } from '../../../support/agreed-http.ts';
-import { type Outcome, run, Running } from '../../../support/cli-process.ts';
+import { countWaits, intercept, soleVoter } from '../../../support/agreement/agreed-http.ts';
+import { type Outcome, run, Running } from '../../../support/processes/cli-process.ts';
 import { afterEachTidy, later, openStore, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { generateKey } from '../../../../src/index.ts';
-import { type Outcome, pause, run, type StartedNode, startNode } from '../../../support/cli-process.ts';
+import { type Outcome, pause, run, type StartedNode, startNode } from '../../../support/processes/cli-process.ts';
 
 let scratch: string;
 const started: StartedNode[] = [];

@@ -21,7 +21,7 @@ import {
 } from '../../../../src/app/collections/index.ts';
 import { describeCollection } from '../../../../src/app/collections/schema-description/describe.ts';
 import type { OpenOptions } from '../../../../src/index.ts';
-import { run } from '../../../support/cli-process.ts';
+import { run } from '../../../support/processes/cli-process.ts';
 import { afterEachTidy, openStore, temporaryDir } from '../../../support/stores.ts';
 
 afterEachTidy();

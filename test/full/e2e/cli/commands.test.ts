@@ -12,7 +12,7 @@ import { parseValue } from '../../../../bin/input/arguments.ts';
 import { parseNodeUrl } from '../../../../bin/access/client.ts';
 import { failureOf } from '../../../../bin/output/failure.ts';
 import { createProgram } from '../../../../bin/program.ts';
-import { commandsOf } from '../../../support/command-tree.ts';
+import { commandsOf } from '../../../support/processes/command-tree.ts';
 import { ClientError, keySegment } from '../../../../src/api/client/index.ts';
 import { prettyLine } from '../../../../bin/output/logging.ts';
 import { hasColour, table } from '../../../../bin/output/output.ts';
@@ -33,8 +33,8 @@ import {
   Running,
   type StartedNode,
   startNode,
-} from '../../../support/cli-process.ts';
-import { freeUdpPort, multicastProblem } from '../../../support/multicast.ts';
+} from '../../../support/processes/cli-process.ts';
+import { freeUdpPort, multicastProblem } from '../../../support/network/multicast.ts';
 
 let scratch: string;
 beforeAll(() => {

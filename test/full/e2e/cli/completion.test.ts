@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { describe, expect, test } from 'vitest';
 import { completionScript, type Shell } from '../../../../bin/commands/completion.ts';
 import { createProgram } from '../../../../bin/program.ts';
-import { commandsOf } from '../../../support/command-tree.ts';
+import { commandsOf } from '../../../support/processes/command-tree.ts';
 import { hasTool } from '../../../support/tools.ts';
 
 const program = createProgram('1.2.3');
@@ -62,7 +62,7 @@ describe.skipIf(!hasTool('bash'))('in bash', () => {
   });
 
   test('the compiled command prints the same script', async () => {
-    const { run } = await import('../../../support/cli-process.ts');
+    const { run } = await import('../../../support/processes/cli-process.ts');
     const { out, code } = await run(['completion', 'bash']);
     expect(code).toBe(0);
     expect(out.trimEnd()).toBe(completionScript('bash', program));

@@ -4,7 +4,7 @@ import { setRegister } from '../../../../crdts/types/register.ts';
 import { Client } from '../../../../src/api/client/index.ts';
 import { CREATED_TOKENS, Tokens } from '../../../../src/core/cluster/tokens.ts';
 import { generateKey, type OpenOptions, type Store } from '../../../../src/index.ts';
-import { run } from '../../../support/cli-process.ts';
+import { run } from '../../../support/processes/cli-process.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { afterEachTidy, openStore, temporaryDir } from '../../../support/stores.ts';
 

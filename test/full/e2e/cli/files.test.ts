@@ -8,9 +8,9 @@ import { Client } from '../../../../src/api/client/index.ts';
 import { MOVE_ROUTE } from '../../../../src/api/http/routes/move.ts';
 import { filesOf } from '../../../../src/app/files/index.ts';
 import type { Store } from '../../../../src/index.ts';
-import { type RunOptions, run } from '../../../support/cli-process.ts';
-import { contentsOf, digestOf, digestOfBlob } from '../../../support/files.ts';
-import { holdersOf, openCluster } from '../../../support/spaces.ts';
+import { type RunOptions, run } from '../../../support/processes/cli-process.ts';
+import { contentsOf, digestOf, digestOfBlob } from '../../../support/features/files.ts';
+import { holdersOf, openCluster } from '../../../support/features/spaces.ts';
 import { afterEachTidy, later, temporaryDir } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -3,8 +3,8 @@ import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { backupInfo, planClusterRestore, type Store } from '../../../../src/index.ts';
-import { run } from '../../../support/cli-process.ts';
-import { openMember } from '../../../support/spaces.ts';
+import { run } from '../../../support/processes/cli-process.ts';
+import { openMember } from '../../../support/features/spaces.ts';
 import { afterEachTidy, later, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -4,9 +4,9 @@ import { join } from 'node:path';
 import { expect, test, vi } from 'vitest';
 import { z } from 'zod';
 import { collection, defineCollection, schemaRule, set } from '../../../../src/app/collections/index.ts';
-import { run } from '../../../support/cli-process.ts';
+import { run } from '../../../support/processes/cli-process.ts';
 import { afterEachTidy, openStore, temporaryDir } from '../../../support/stores.ts';
-import { TOOL_EXPORTS } from '../../../support/tool-exports.ts';
+import { TOOL_EXPORTS } from '../../../support/features/tool-exports.ts';
 
 afterEachTidy();
 vi.setConfig({ testTimeout: 90_000 });

@@ -2,7 +2,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { type Outcome, run } from '../../../support/cli-process.ts';
+import { type Outcome, run } from '../../../support/processes/cli-process.ts';
 import { openStore, afterEachTidy, temporaryDir } from '../../../support/stores.ts';
 
 afterEachTidy();

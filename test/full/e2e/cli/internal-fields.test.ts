@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { collection, defineCollection } from '../../../../src/app/collections/index.ts';
 import { open } from '../../../../src/index.ts';
-import { run, Running } from '../../../support/cli-process.ts';
+import { run, Running } from '../../../support/processes/cli-process.ts';
 import { eventually } from '../../../support/eventually.ts';
 
 test.skipIf(process.platform !== 'linux')(

@@ -7,7 +7,7 @@ import { beforeEach, expect, test } from 'vitest';
 import { keyLine, keyOfLine } from '../../../../bin/input/keys.ts';
 import { createToken } from '../../../../src/platform/auth/issuer.ts';
 import { generateKey, type Store } from '../../../../src/index.ts';
-import { type Outcome, run } from '../../../support/cli-process.ts';
+import { type Outcome, run } from '../../../support/processes/cli-process.ts';
 import { afterEachTidy, openStore, temporaryDir } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { Client } from '../../../../src/api/client/index.ts';
 import { generateKey } from '../../../../src/index.ts';
-import { run, startNode } from '../../../support/cli-process.ts';
+import { run, startNode } from '../../../support/processes/cli-process.ts';
 import { afterEachTidy, later, temporaryDir } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -3,7 +3,7 @@ import { beforeEach, describe, expect, test } from 'vitest';
 import { DocumentLog } from '../../../../crdts/documents/document-log.ts';
 import { Client } from '../../../../src/api/client/index.ts';
 import type { Store } from '../../../../src/index.ts';
-import { type Outcome, run } from '../../../support/cli-process.ts';
+import { type Outcome, run } from '../../../support/processes/cli-process.ts';
 import { afterEachTidy, openStore } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -16,10 +16,10 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { open, openReadOnly } from '../../../../src/index.ts';
 import { openLmdb } from '../../../../src/platform/storage/lmdb/lmdb.ts';
-import { run, Running, startNode } from '../../../support/cli-process.ts';
-import { formatOf, putFormat } from '../../../support/format.ts';
-import { findingsInDir } from '../../../support/findings.ts';
-import { PAGE_BYTES, withKnownPages } from '../../../support/pages.ts';
+import { run, Running, startNode } from '../../../support/processes/cli-process.ts';
+import { formatOf, putFormat } from '../../../support/storage/format.ts';
+import { findingsInDir } from '../../../support/storage/findings.ts';
+import { PAGE_BYTES, withKnownPages } from '../../../support/storage/pages.ts';
 import { afterEachTidy, codeOf, later, openStore, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -9,7 +9,7 @@ import { View } from '../../../../bin/commands/top.ts';
 import { Client, type Link, type Status } from '../../../../src/api/client/index.ts';
 import { diagnose, problemsOf, syncText } from '../../../../src/api/diagnosis/diagnosis.ts';
 import { generateKey, open } from '../../../../src/index.ts';
-import { run, type StartedNode, startNode } from '../../../support/cli-process.ts';
+import { run, type StartedNode, startNode } from '../../../support/processes/cli-process.ts';
 
 const env = { HEARSAY_KEY: generateKey().text() };
 const nodes: StartedNode[] = [];

@@ -18,8 +18,8 @@ import { bytesText, countText, equalText, lagText, secondsText } from '../../../
 import { Client, type Member, type Status, type Target } from '../../../../src/api/client/index.ts';
 import { problemsOf } from '../../../../src/api/diagnosis/diagnosis.ts';
 import { generateKey } from '../../../../src/index.ts';
-import { type Outcome, run, type StartedNode, startNode } from '../../../support/cli-process.ts';
-import { occupyPort } from '../../../support/http-fake.ts';
+import { type Outcome, run, type StartedNode, startNode } from '../../../support/processes/cli-process.ts';
+import { occupyPort } from '../../../support/api/http-fake.ts';
 import { hasTool } from '../../../support/tools.ts';
 
 const key = generateKey().text();

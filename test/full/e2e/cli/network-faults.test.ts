@@ -12,10 +12,10 @@ import type { BrowserContext } from 'playwright-core';
 import { afterAll, describe, expect, type TestContext, test, vi } from 'vitest';
 import manifest from '../../../../package.json' with { type: 'json' };
 import { generateKey } from '../../../../src/index.ts';
-import { findBrowser, Profile } from '../../../support/browser.ts';
+import { findBrowser, Profile } from '../../../support/browser/browser.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { House, type Machine } from '../../../support/house.ts';
-import { lanProblem } from '../../../support/lan.ts';
+import { House, type Machine } from '../../../support/network/house.ts';
+import { lanProblem } from '../../../support/network/lan.ts';
 import { needs } from '../../../support/tools.ts';
 
 const chromium = findBrowser();

@@ -4,9 +4,9 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { filesIn } from '../../../../bin/system/tarball.ts';
-import { installApp, manifestOf } from '../../../support/apps.ts';
-import { run } from '../../../support/cli-process.ts';
-import { repository } from '../../../support/package.ts';
+import { installApp, manifestOf } from '../../../support/templates/apps.ts';
+import { run } from '../../../support/processes/cli-process.ts';
+import { repository } from '../../../support/templates/package.ts';
 import { afterEachTidy, temporaryDir } from '../../../support/stores.ts';
 
 afterEachTidy();

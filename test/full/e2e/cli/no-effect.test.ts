@@ -1,7 +1,7 @@
 /** A command that finds nothing to do says so, and still succeeds. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { Store } from '../../../../src/index.ts';
-import { run } from '../../../support/cli-process.ts';
+import { run } from '../../../support/processes/cli-process.ts';
 import { openStore, tidy } from '../../../support/stores.ts';
 
 let store: Store;

@@ -1,7 +1,7 @@
 /** What commands say and remember about a node: its name, its removal, truncated imports, and multicast in `doctor`. */
 import { describe, expect, test } from 'vitest';
 import type { Store } from '../../../../src/index.ts';
-import { run, startNode } from '../../../support/cli-process.ts';
+import { run, startNode } from '../../../support/processes/cli-process.ts';
 import { afterEachTidy, later, openStore, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -5,9 +5,9 @@ import { join } from 'node:path';
 import { beforeEach, describe, expect, test } from 'vitest';
 import { Client } from '../../../../src/api/client/index.ts';
 import { generateKey, type OpenOptions, type Store } from '../../../../src/index.ts';
-import { run, type Running, runPrinted, startNode } from '../../../support/cli-process.ts';
+import { run, type Running, runPrinted, startNode } from '../../../support/processes/cli-process.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { repository } from '../../../support/package.ts';
+import { repository } from '../../../support/templates/package.ts';
 import { afterEachTidy, later, openStore, temporaryDir } from '../../../support/stores.ts';
 
 afterEachTidy();

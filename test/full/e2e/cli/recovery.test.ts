@@ -1,8 +1,8 @@
 /** The operator's calls for the recovery window: the routes, `hearsay/client` and the commands. */
 import { expect, test } from 'vitest';
 import { Client } from '../../../../src/api/client/index.ts';
-import { run } from '../../../support/cli-process.ts';
-import { memberWithDevices, ODD_NAME } from '../../../support/recovery-devices.ts';
+import { run } from '../../../support/processes/cli-process.ts';
+import { memberWithDevices, ODD_NAME } from '../../../support/features/recovery-devices.ts';
 import { afterEachTidy, openStore, until } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -3,8 +3,8 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { generateKey } from '../../../../src/index.ts';
-import { LAN_ADDRESS, run, Running, type RunningOptions } from '../../../support/cli-process.ts';
-import { freeUdpPort, multicastProblem } from '../../../support/multicast.ts';
+import { LAN_ADDRESS, run, Running, type RunningOptions } from '../../../support/processes/cli-process.ts';
+import { freeUdpPort, multicastProblem } from '../../../support/network/multicast.ts';
 import { afterEachTidy, temporaryDir } from '../../../support/stores.ts';
 import { hasTool } from '../../../support/tools.ts';
 

@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
-import { LAN_ADDRESS, run, Running, type StartedNode, startNode } from '../../../support/cli-process.ts';
+import { LAN_ADDRESS, run, Running, type StartedNode, startNode } from '../../../support/processes/cli-process.ts';
 
 let scratch: string;
 let app: string;

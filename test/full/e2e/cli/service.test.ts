@@ -5,8 +5,8 @@ import { chmodSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writ
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
-import { certify } from '../../../support/authority.ts';
-import { run, type StartedNode, startNode } from '../../../support/cli-process.ts';
+import { certify } from '../../../support/network/authority.ts';
+import { run, type StartedNode, startNode } from '../../../support/processes/cli-process.ts';
 import { hasTool } from '../../../support/tools.ts';
 
 const scratch = mkdtempSync(join(tmpdir(), 'hearsay-service-'));

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { type AddressInfo, connect, createServer } from 'node:net';
 import { beforeEach, expect, onTestFinished, test } from 'vitest';
 import type { Store } from '../../../../src/index.ts';
-import { type Outcome, run } from '../../../support/cli-process.ts';
+import { type Outcome, run } from '../../../support/processes/cli-process.ts';
 import { afterEachTidy, openStore, temporaryDir } from '../../../support/stores.ts';
 
 afterEachTidy();

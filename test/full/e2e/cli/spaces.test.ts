@@ -8,8 +8,8 @@ import { Client, type Status } from '../../../../src/api/client/index.ts';
 import { spacesProblemsOf } from '../../../../src/api/diagnosis/spaces.ts';
 import type { Store } from '../../../../src/index.ts';
 import { type MemberPlacement, summarize } from '../../../../src/core/spaces/summary.ts';
-import { type Outcome, run } from '../../../support/cli-process.ts';
-import { holdersOf, openCluster, openMember, spacesOption } from '../../../support/spaces.ts';
+import { type Outcome, run } from '../../../support/processes/cli-process.ts';
+import { holdersOf, openCluster, openMember, spacesOption } from '../../../support/features/spaces.ts';
 import { afterEachTidy, temporaryDir } from '../../../support/stores.ts';
 
 afterEachTidy();

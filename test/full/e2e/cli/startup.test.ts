@@ -1,7 +1,7 @@
 /** A command loads only the modules that it needs, so that it starts quickly. bench/tools/startup.ts measures the time. */
 import { fileURLToPath } from 'node:url';
 import { describe, expect, test } from 'vitest';
-import { runAndList } from '../../../support/loaded.ts';
+import { runAndList } from '../../../support/processes/loaded.ts';
 
 const program = fileURLToPath(new URL('../../../../dist/bin/hearsay.js', import.meta.url));
 

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { Client } from '../../../../src/api/client/index.ts';
 import { generateKey } from '../../../../src/index.ts';
-import { Running, type StartedNode, startNode } from '../../../support/cli-process.ts';
+import { Running, type StartedNode, startNode } from '../../../support/processes/cli-process.ts';
 import { afterEachTidy, later, temporaryDir } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -6,11 +6,11 @@ import { json } from 'node:stream/consumers';
 import { expect, onTestFinished, test } from 'vitest';
 import { collection, counter, defineCollection, set } from '../../../../src/app/collections/index.ts';
 import { Random } from '../../../../src/testing/kit/random.ts';
-import { run } from '../../../support/cli-process.ts';
+import { run } from '../../../support/processes/cli-process.ts';
 import { runs } from '../../../support/effort.ts';
 import { nextSeed } from '../../../support/seeds.ts';
 import { afterEachTidy, openStore } from '../../../support/stores.ts';
-import { fill, KINDS, recordsOf } from '../../../support/typed-data.ts';
+import { fill, KINDS, recordsOf } from '../../../support/replicas/typed-data.ts';
 
 afterEachTidy();
 

@@ -5,7 +5,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import { describe, expect, test } from 'vitest';
-import { compileChild } from '../../../support/compile-child.ts';
+import { compileChild } from '../../../support/processes/compile-child.ts';
 import { afterEachTidy, later, openStore, temporaryDir } from '../../../support/stores.ts';
 import { runs } from '../../../support/effort.ts';
 

@@ -12,7 +12,7 @@ import {
 } from '../../../../src/platform/discovery/addresses.ts';
 import { readPacket, SERVICE_NAME, textOf } from '../../../../src/platform/discovery/dns-sd.ts';
 import { ASK_MAX_MS, openMdns, POLL_MS, RETRY_MS } from '../../../../src/platform/discovery/mdns.ts';
-import { memoryLan } from '../../../support/memory-discovery.ts';
+import { memoryLan } from '../../../support/network/memory-discovery.ts';
 import { openResponder, type Responder, type ResponderEvents } from '../../../../src/platform/discovery/responder.ts';
 import {
   SEEN_AGAIN_MS,
@@ -20,9 +20,9 @@ import {
   Sightings,
   SIGHTINGS_MAX,
 } from '../../../../src/platform/discovery/sightings.ts';
-import { announcement, discoveryContract, Ear, OTHER_TAG, TAG } from '../../../support/discovery.contract.ts';
+import { announcement, discoveryContract, Ear, OTHER_TAG, TAG } from '../../../support/network/discovery.contract.ts';
 import { FakeTimers } from '../../../support/fake-timers.ts';
-import { freeUdpPort, multicastProblem } from '../../../support/multicast.ts';
+import { freeUdpPort, multicastProblem } from '../../../support/network/multicast.ts';
 
 const undo: (() => unknown)[] = [];
 afterEach(async () => {

@@ -7,7 +7,7 @@ import { compact, openReadOnly, restore } from '../../../../src/index.ts';
 import { eraseLmdb } from '../../../../src/platform/storage/lmdb/erase.ts';
 import { lockDirectory } from '../../../../src/platform/storage/lmdb/lock.ts';
 import { spaceDirectory } from '../../../../src/platform/storage/lmdb/space-directories.ts';
-import { type Outcome, run } from '../../../support/cli-process.ts';
+import { type Outcome, run } from '../../../support/processes/cli-process.ts';
 import { afterEachTidy, later, openStore, temporaryDir } from '../../../support/stores.ts';
 
 afterEachTidy();

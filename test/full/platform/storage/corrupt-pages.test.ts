@@ -12,8 +12,8 @@ import type { Storage } from '../../../../src/platform/storage/contract.ts';
 import { openLmdb } from '../../../../src/platform/storage/lmdb/lmdb.ts';
 import { Random } from '../../../../src/testing/kit/random.ts';
 import { compact, openReadOnly, type ReadOnlyStore } from '../../../../src/index.ts';
-import { findingsInDir } from '../../../support/findings.ts';
-import { PAGE_BYTES, withKnownPages } from '../../../support/pages.ts';
+import { findingsInDir } from '../../../support/storage/findings.ts';
+import { PAGE_BYTES, withKnownPages } from '../../../support/storage/pages.ts';
 import { afterEachTidy, codeOf, codeThrown, openStore, QUICK, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -10,7 +10,7 @@ import type { Storage } from '../../../../src/platform/storage/contract.ts';
 import { openIndexedDb } from '../../../../src/platform/storage/indexeddb/indexeddb.ts';
 import { LoadedStore } from '../../../../src/platform/storage/indexeddb/loaded-store.ts';
 import { RollingLog } from '../../../../src/platform/storage/indexeddb/rolling-log.ts';
-import { bytes, listed, storageContract, text } from '../../../support/storage.contract.ts';
+import { bytes, listed, storageContract, text } from '../../../support/storage/storage.contract.ts';
 import { runs } from '../../../support/effort.ts';
 
 let count = 0;

@@ -19,8 +19,8 @@ import { decodePack } from '../../../../src/platform/storage/packed/pack.ts';
 import { PackedStore } from '../../../../src/platform/storage/packed/packed-store.ts';
 import { Random } from '../../../../src/testing/kit/random.ts';
 import { runs, SEED } from '../../../support/effort.ts';
-import { findingsInDir } from '../../../support/findings.ts';
-import { PAGE_BYTES, withKnownPages } from '../../../support/pages.ts';
+import { findingsInDir } from '../../../support/storage/findings.ts';
+import { PAGE_BYTES, withKnownPages } from '../../../support/storage/pages.ts';
 import { afterEachTidy, codeOf, codeThrown, openStore, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -11,7 +11,7 @@ import { openIndexedDb } from '../../../../src/platform/storage/indexeddb/indexe
 import { RollingLog } from '../../../../src/platform/storage/indexeddb/rolling-log.ts';
 import { finishLmdb } from '../../../../src/platform/storage/lmdb/data-file.ts';
 import { openLmdb } from '../../../../src/platform/storage/lmdb/lmdb.ts';
-import { formatOf, putFormat } from '../../../support/format.ts';
+import { formatOf, putFormat } from '../../../support/storage/format.ts';
 import { afterEachTidy, temporaryDir } from '../../../support/stores.ts';
 
 afterEachTidy();

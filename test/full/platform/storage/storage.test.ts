@@ -30,9 +30,9 @@ import { lockDirectory } from '../../../../src/platform/storage/lmdb/lock.ts';
 import { memoryStorage } from '../../../../src/platform/storage/memory.ts';
 import { lmdbFailure, readFailure } from '../../../../src/platform/storage/storage-errors.ts';
 import { open, restore } from '../../../../src/index.ts';
-import { bytes, listed, storageContract, text } from '../../../support/storage.contract.ts';
-import { putFormat } from '../../../support/format.ts';
-import { PAGE_BYTES, withKnownPages } from '../../../support/pages.ts';
+import { bytes, listed, storageContract, text } from '../../../support/storage/storage.contract.ts';
+import { putFormat } from '../../../support/storage/format.ts';
+import { PAGE_BYTES, withKnownPages } from '../../../support/storage/pages.ts';
 import { codeOf, codeThrown } from '../../../support/stores.ts';
 
 const temporary: string[] = [];

@@ -5,7 +5,7 @@ import { Worker } from 'node:worker_threads';
 import { open as openRaw } from 'lmdb';
 import { expect, test } from 'vitest';
 import { openReadOnly, type Store } from '../../../../src/index.ts';
-import { run } from '../../../support/cli-process.ts';
+import { run } from '../../../support/processes/cli-process.ts';
 import { afterEachTidy, later, openStore, temporaryDir } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -17,11 +17,11 @@ import { snapshotOf } from '../../../../src/platform/storage/wal/read-only-view.
 import { recover, takeOver } from '../../../../src/platform/storage/wal/recovery.ts';
 import type { Tree } from '../../../../src/platform/storage/wal/tree.ts';
 import { Random } from '../../../../src/testing/kit/random.ts';
-import { listed, text } from '../../../support/storage.contract.ts';
+import { listed, text } from '../../../support/storage/storage.contract.ts';
 import { runs } from '../../../support/effort.ts';
-import { formatOf, putFormat } from '../../../support/format.ts';
+import { formatOf, putFormat } from '../../../support/storage/format.ts';
 import { afterEachTidy, codeOf, later, temporaryDir } from '../../../support/stores.ts';
-import { EMPTY, type End, type Platter, TornDisk } from '../../../support/torn-disk.ts';
+import { EMPTY, type End, type Platter, TornDisk } from '../../../support/storage/torn-disk.ts';
 
 afterEachTidy();
 

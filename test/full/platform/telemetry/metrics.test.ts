@@ -14,7 +14,7 @@ import { METRICS } from '../../../../src/platform/telemetry/metrics.ts';
 import { prometheusExporter } from '../../../../src/platform/telemetry/prometheus.ts';
 import { memoryStorage } from '../../../../src/platform/storage/memory.ts';
 import { generateKey } from '../../../../src/index.ts';
-import { FaultStorage } from '../../../support/fault-storage.ts';
+import { FaultStorage } from '../../../support/storage/fault-storage.ts';
 import type { MemberReport, ReplicaStatus } from '../../../../src/core/replica/contract.ts';
 import { QUICK, codeOf, afterEachTidy, openStore, temporaryDir, until } from '../../../support/stores.ts';
 import { hasTool } from '../../../support/tools.ts';

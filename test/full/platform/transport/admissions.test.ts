@@ -8,7 +8,7 @@ import { Admissions } from '../../../../src/platform/transport/admissions.ts';
 import { SUBPROTOCOL, SYNC_PATH } from '../../../../src/platform/transport/contract.ts';
 import type { SyncServerOptions } from '../../../../src/platform/transport/ws.ts';
 import { until } from '../../../support/stores.ts';
-import { type Listening, startServer } from '../../../support/sync-server.ts';
+import { type Listening, startServer } from '../../../support/network/sync-server.ts';
 
 const CROWD = 200;
 

@@ -8,7 +8,7 @@ import fc from 'fast-check';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { browserPrimitives } from '../../../../src/browser/platform/primitives.ts';
 import { type Connection, MESSAGE_BYTES_MAX } from '../../../../src/platform/transport/contract.ts';
-import { memoryNetwork } from '../../../support/memory-transport.ts';
+import { memoryNetwork } from '../../../support/network/memory-transport.ts';
 import { Initiator, Responder } from '../../../../src/platform/transport/noise.ts';
 import {
   type Credentials,
@@ -28,7 +28,7 @@ import { ClusterKey, generateKey } from '../../../../src/platform/auth/key.ts';
 import { nodePrimitives } from '../../../../src/platform/auth/node-primitives.ts';
 import type { Primitives } from '../../../../src/platform/auth/primitives.ts';
 import { parseToken, type Token, type TokenClaims } from '../../../../src/platform/auth/token.ts';
-import { type OpenTransport, Probe, transportContract } from '../../../support/transport.contract.ts';
+import { type OpenTransport, Probe, transportContract } from '../../../support/network/transport.contract.ts';
 
 const undo: (() => unknown)[] = [];
 afterEach(async () => {

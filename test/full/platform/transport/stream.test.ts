@@ -12,7 +12,7 @@ import {
 } from '../../../../src/platform/transport/hyperswarm.ts';
 import { streamConnection } from '../../../../src/platform/transport/stream.ts';
 import { generateKey, open } from '../../../../src/index.ts';
-import { type OpenTransport, pair, Probe, transportContract } from '../../../support/transport.contract.ts';
+import { type OpenTransport, pair, Probe, transportContract } from '../../../support/network/transport.contract.ts';
 
 const undo: (() => unknown)[] = [];
 afterEach(async () => {

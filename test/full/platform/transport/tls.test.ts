@@ -16,9 +16,9 @@ import { sealedDial, SealListener } from '../../../../src/platform/transport/sea
 import { syncUrl } from '../../../../src/platform/transport/sync-url.ts';
 import { attachSyncServer, dialWebSocket } from '../../../../src/platform/transport/ws.ts';
 import { generateKey } from '../../../../src/platform/auth/key.ts';
-import { FakeStore } from '../../../support/http-fake.ts';
-import { Probe } from '../../../support/transport.contract.ts';
-import { run, startNode } from '../../../support/cli-process.ts';
+import { FakeStore } from '../../../support/api/http-fake.ts';
+import { Probe } from '../../../support/network/transport.contract.ts';
+import { run, startNode } from '../../../support/processes/cli-process.ts';
 import { hasTool } from '../../../support/tools.ts';
 
 const dir = mkdtempSync(join(tmpdir(), 'hearsay-tls-'));

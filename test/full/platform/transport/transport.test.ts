@@ -6,7 +6,7 @@ import { Duplex } from 'node:stream';
 import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import { dialSocket } from '../../../../src/browser/platform/socket.ts';
-import { memoryNetwork } from '../../../support/memory-transport.ts';
+import { memoryNetwork } from '../../../support/network/memory-transport.ts';
 import {
   ended,
   STABLE_MS,
@@ -18,8 +18,8 @@ import {
 } from '../../../../src/platform/transport/redial.ts';
 import { dialWebSocket, type SyncServerOptions } from '../../../../src/platform/transport/ws.ts';
 import { syncUrl, syncUrls } from '../../../../src/platform/transport/sync-url.ts';
-import { listen, type Listening, overWs, startServer } from '../../../support/sync-server.ts';
-import { type OpenTransport, Probe, transportContract } from '../../../support/transport.contract.ts';
+import { listen, type Listening, overWs, startServer } from '../../../support/network/sync-server.ts';
+import { type OpenTransport, Probe, transportContract } from '../../../support/network/transport.contract.ts';
 
 const undo: (() => unknown)[] = [];
 afterEach(async () => {

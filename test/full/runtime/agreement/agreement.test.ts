@@ -15,7 +15,7 @@ import { openLmdb } from '../../../../src/platform/storage/lmdb/lmdb.ts';
 import type { SpaceContext } from '../../../../src/api/store/space/context.ts';
 import type { Connection } from '../../../../src/platform/transport/contract.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { findingsInDir } from '../../../support/findings.ts';
+import { findingsInDir } from '../../../support/storage/findings.ts';
 import { afterEachTidy, later, openStore, temporaryDir } from '../../../support/stores.ts';
 
 afterEachTidy();

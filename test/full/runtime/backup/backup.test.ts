@@ -17,7 +17,7 @@ import { verify } from '../../../../src/core/inspect/verify.ts';
 import { Building } from '../../../../src/runtime/backup/restore.ts';
 import { openLmdb } from '../../../../src/platform/storage/lmdb/lmdb.ts';
 import { afterEachTidy, codeOf, openStore, temporaryDir, until } from '../../../support/stores.ts';
-import { World, type WireNode } from '../../../support/wire.ts';
+import { World, type WireNode } from '../../../support/replicas/wire.ts';
 
 afterEachTidy();
 

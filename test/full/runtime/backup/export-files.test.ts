@@ -13,8 +13,8 @@ import {
   fileRecordsIn,
   openLeaf,
   openMember,
-} from '../../../support/files.ts';
-import { holdersOf, openCluster } from '../../../support/spaces.ts';
+} from '../../../support/features/files.ts';
+import { holdersOf, openCluster } from '../../../support/features/spaces.ts';
 import { afterEachTidy, temporaryDir } from '../../../support/stores.ts';
 import { useVirtualClock } from '../../../support/virtual-clock.ts';
 

@@ -9,7 +9,7 @@ import type { VerifyEvent, VerifyReport } from '../../../../src/core/inspect/rep
 import type { Inspector } from '../../../../src/api/store/space/inspector.ts';
 import { openLmdb } from '../../../../src/platform/storage/lmdb/lmdb.ts';
 import { lockDirectory } from '../../../../src/platform/storage/lmdb/lock.ts';
-import { changeDots } from '../../../support/dots.ts';
+import { changeDots } from '../../../support/storage/dots.ts';
 import { values as anyValue } from '../../../support/arbitraries.ts';
 import { afterEachTidy, codeOf, openStore, temporaryDir, until } from '../../../support/stores.ts';
 

@@ -21,7 +21,7 @@ import { StoredSpaces } from '../../../../src/core/spaces/stored.ts';
 import { openLmdb } from '../../../../src/platform/storage/lmdb/lmdb.ts';
 import { sha256 } from '../../../../src/platform/system/hash.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { allSettled, openCluster, openMember } from '../../../support/spaces.ts';
+import { allSettled, openCluster, openMember } from '../../../support/features/spaces.ts';
 import { afterEachTidy, openStore, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();

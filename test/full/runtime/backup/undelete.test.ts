@@ -7,8 +7,8 @@ import { collection, counter, defineCollection, stock } from '../../../../src/ap
 import { HearsayProvider } from '../../../../src/app/documents/yjs.ts';
 import { generateKey, type Space, type Store } from '../../../../src/index.ts';
 import { Node } from '../../../../src/runtime/node/node.ts';
-import { openLeaf, openProxied } from '../../../support/files.ts';
-import { holdersOf, openCluster, openMember } from '../../../support/spaces.ts';
+import { openLeaf, openProxied } from '../../../support/features/files.ts';
+import { holdersOf, openCluster, openMember } from '../../../support/features/spaces.ts';
 import { afterEachTidy, later, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -7,7 +7,7 @@ import { generateKey, type OpenOptions, openReadOnly, restore, type Store } from
 import { isComplete } from '../../../../src/runtime/backup/history/retention.ts';
 import { RevocationPace } from '../../../../src/runtime/backup/history/revocation-pace.ts';
 import { silent } from '../../../../src/runtime/node/logger.ts';
-import { holdersOf, openCluster, openMember } from '../../../support/spaces.ts';
+import { holdersOf, openCluster, openMember } from '../../../support/features/spaces.ts';
 import { afterEachTidy, openStore, temporaryDir, until } from '../../../support/stores.ts';
 
 const disk = vi.hoisted(() => ({ state: 'good' as 'good' | 'full' | 'hung', hung: [] as (() => void)[] }));

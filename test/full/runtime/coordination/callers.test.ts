@@ -3,7 +3,7 @@ import { expect, test, vi } from 'vitest';
 import { Client } from '../../../../src/api/client/index.ts';
 import { runningNodeOf } from '../../../../src/api/types/running-node.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { openLeaf, openProxied } from '../../../support/files.ts';
+import { openLeaf, openProxied } from '../../../support/features/files.ts';
 import { afterEachTidy, temporaryDir } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -17,8 +17,8 @@ import {
   VALUE_BYTES_MAX,
 } from '../../../../src/core/protocol/agreement.ts';
 import { BUFFER_BYTES_MAX, type Connection } from '../../../../src/platform/transport/contract.ts';
-import { requestId } from '../../../support/agreement-arbitraries.ts';
-import { Clock, collect, observe, silent, Voters } from '../../../support/voters.ts';
+import { requestId } from '../../../support/agreement/agreement-arbitraries.ts';
+import { Clock, collect, observe, silent, Voters } from '../../../support/agreement/voters.ts';
 
 const { LEAF_WINDOW_BYTES, OPEN_MAX } = wire;
 const LARGE = new Uint8Array(VALUE_BYTES_MAX);

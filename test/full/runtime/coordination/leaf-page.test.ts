@@ -7,8 +7,8 @@ import { generateKey, type OpenOptions, type Store } from '../../../../src/index
 import { answered } from '../../../../src/platform/storage/indexeddb/indexeddb-frames.ts';
 import type { SpaceContext } from '../../../../src/api/store/space/context.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { openProxied } from '../../../support/files.ts';
-import { fakeLocalStorage } from '../../../support/local-storage.ts';
+import { openProxied } from '../../../support/features/files.ts';
+import { fakeLocalStorage } from '../../../support/browser/local-storage.ts';
 import { afterEachTidy, codeOf, later, temporaryDir } from '../../../support/stores.ts';
 import { useVirtualClock } from '../../../support/virtual-clock.ts';
 

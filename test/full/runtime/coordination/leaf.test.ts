@@ -14,9 +14,9 @@ import { processTimers } from '../../../../src/platform/system/timers.ts';
 import { sealedDial } from '../../../../src/platform/transport/seal.ts';
 import { syncUrl } from '../../../../src/platform/transport/sync-url.ts';
 import { dialWebSocket } from '../../../../src/platform/transport/ws.ts';
-import { requestId } from '../../../support/agreement-arbitraries.ts';
+import { requestId } from '../../../support/agreement/agreement-arbitraries.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { openLeaf, openProxied } from '../../../support/files.ts';
+import { openLeaf, openProxied } from '../../../support/features/files.ts';
 import { afterEachTidy, codeOf, later, openStore, temporaryDir } from '../../../support/stores.ts';
 import { useVirtualClock } from '../../../support/virtual-clock.ts';
 

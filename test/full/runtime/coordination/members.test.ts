@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { generateKey, openReadOnly, type Store } from '../../../../src/index.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { afterEachTidy, later, openStore, temporaryDir } from '../../../support/stores.ts';
-import { aborted } from '../../../support/voters.ts';
+import { aborted } from '../../../support/agreement/voters.ts';
 
 afterEachTidy();
 

@@ -6,10 +6,10 @@ import { nameIn } from '../../../../src/core/protocol/agreement-names.ts';
 import type { Operation } from '../../../../src/core/protocol/agreement.ts';
 import { generateKey, type IssueOptions, issueToken, type open, type Store } from '../../../../src/index.ts';
 import { openLmdb } from '../../../../src/platform/storage/lmdb/lmdb.ts';
-import { putFormat } from '../../../support/format.ts';
+import { putFormat } from '../../../support/storage/format.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { buildRelease, hasRelease } from '../../../support/released.ts';
-import { holdersOf, openCluster, openMember, PATIENT, spacesOption } from '../../../support/spaces.ts';
+import { buildRelease, hasRelease } from '../../../support/releases/released.ts';
+import { holdersOf, openCluster, openMember, PATIENT, spacesOption } from '../../../support/features/spaces.ts';
 import { afterEachTidy, codeOf, later, openStore, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();

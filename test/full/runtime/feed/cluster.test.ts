@@ -2,8 +2,14 @@
 import { describe, expect, test } from 'vitest';
 import type { Store } from '../../../../src/index.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { Applied, drain, linesOf, nextBatch, quickFeeds } from '../../../support/feeds.ts';
-import { type ClusterOptions, allSettled, holdersOf, openCluster, openMember } from '../../../support/spaces.ts';
+import { Applied, drain, linesOf, nextBatch, quickFeeds } from '../../../support/features/feeds.ts';
+import {
+  type ClusterOptions,
+  allSettled,
+  holdersOf,
+  openCluster,
+  openMember,
+} from '../../../support/features/spaces.ts';
 import { afterEachTidy, temporaryDir } from '../../../support/stores.ts';
 
 afterEachTidy();

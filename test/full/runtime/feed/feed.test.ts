@@ -13,9 +13,9 @@ import { RETENTION_MS } from '../../../../src/core/feed/retention.ts';
 import { type FeedOptions, restore, type Store } from '../../../../src/index.ts';
 import { feedOpener } from '../../../../src/runtime/feed/consumer.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { Applied, drain, linesOf, nextBatch, quickFeeds } from '../../../support/feeds.ts';
-import { openMember, spacesOption } from '../../../support/spaces.ts';
-import { findingsInDir } from '../../../support/findings.ts';
+import { Applied, drain, linesOf, nextBatch, quickFeeds } from '../../../support/features/feeds.ts';
+import { openMember, spacesOption } from '../../../support/features/spaces.ts';
+import { findingsInDir } from '../../../support/storage/findings.ts';
 import { afterEachTidy, openStore, temporaryDir } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -3,9 +3,9 @@ import { describe, expect, test, vi } from 'vitest';
 import { Client, type Feed, type FeedBatch, type FeedChange, type Fetch } from '../../../../src/api/client/index.ts';
 import { ROUTES } from '../../../../src/api/http/routes.ts';
 import { generateKey, issueToken, type Store } from '../../../../src/index.ts';
-import { Contract, type Document } from '../../../support/contract.ts';
+import { Contract, type Document } from '../../../support/api/contract.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { openCluster, openMember } from '../../../support/spaces.ts';
+import { openCluster, openMember } from '../../../support/features/spaces.ts';
 import { afterEachTidy, later, temporaryDir } from '../../../support/stores.ts';
 
 afterEachTidy();

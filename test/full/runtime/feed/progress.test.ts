@@ -5,8 +5,8 @@ import { afterEach, describe, expect, test, vi } from 'vitest';
 import { Client, type Fetch } from '../../../../src/api/client/index.ts';
 import { type FeedBatch, restore, type Store } from '../../../../src/index.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { drain, linesOf, quickFeeds } from '../../../support/feeds.ts';
-import { holdersOf, openCluster, openMember } from '../../../support/spaces.ts';
+import { drain, linesOf, quickFeeds } from '../../../support/features/feeds.ts';
+import { holdersOf, openCluster, openMember } from '../../../support/features/spaces.ts';
 import { afterEachTidy, temporaryDir } from '../../../support/stores.ts';
 
 afterEach(() => void vi.useRealTimers());

@@ -14,9 +14,9 @@ import { roleInNodeWith } from '../../../../src/core/replica/roles.ts';
 import type { Observed, SpaceContext } from '../../../../src/api/store/space/context.ts';
 import { generateKey, issueToken, type Space, type Store } from '../../../../src/index.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { holdersOf, openCluster } from '../../../support/spaces.ts';
+import { holdersOf, openCluster } from '../../../support/features/spaces.ts';
 import { afterEachTidy, openStore } from '../../../support/stores.ts';
-import { type WireNode, World } from '../../../support/wire.ts';
+import { type WireNode, World } from '../../../support/replicas/wire.ts';
 
 afterEachTidy();
 

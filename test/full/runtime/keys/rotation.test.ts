@@ -28,11 +28,11 @@ import {
 } from '../../../../src/index.ts';
 import { parseToken } from '../../../../src/platform/auth/token.ts';
 import { TokenUses } from '../../../../src/runtime/keys/token-uses.ts';
-import { run } from '../../../support/cli-process.ts';
-import { Contract, type Document } from '../../../support/contract.ts';
+import { run } from '../../../support/processes/cli-process.ts';
+import { Contract, type Document } from '../../../support/api/contract.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { fakeLocalStorage } from '../../../support/local-storage.ts';
-import { FakeLocks } from '../../../support/locks.ts';
+import { fakeLocalStorage } from '../../../support/browser/local-storage.ts';
+import { FakeLocks } from '../../../support/browser/locks.ts';
 import { afterEachTidy, later, openStore, temporaryDir, until } from '../../../support/stores.ts';
 
 Object.assign(globalThis, { localStorage: fakeLocalStorage(), WebSocket });

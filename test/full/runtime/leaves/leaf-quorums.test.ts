@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { refusedWrites } from '../../../../src/app/accounts/index.ts';
 import { generateKey, issueToken, type Store } from '../../../../src/index.ts';
-import { holdersOf, openHiddenCluster } from '../../../support/spaces.ts';
+import { holdersOf, openHiddenCluster } from '../../../support/features/spaces.ts';
 import { afterEachTidy, openStore, until } from '../../../support/stores.ts';
 import { useVirtualClock } from '../../../support/virtual-clock.ts';
 

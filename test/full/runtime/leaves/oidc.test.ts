@@ -12,8 +12,8 @@ import { generateKey, type Identify, type OidcOptions, type OpenOptions, type St
 import { parseToken } from '../../../../src/platform/auth/token.ts';
 import { ProviderKeys } from '../../../../src/runtime/leaves/oidc/provider-keys.ts';
 import { silent } from '../../../../src/runtime/node/logger.ts';
-import { Contract, type Document } from '../../../support/contract.ts';
-import { startProvider, type TestProvider } from '../../../support/oidc-provider.ts';
+import { Contract, type Document } from '../../../support/api/contract.ts';
+import { startProvider, type TestProvider } from '../../../support/servers/oidc-provider.ts';
 import { afterEachTidy, later, openStore, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();

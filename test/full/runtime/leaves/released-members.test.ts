@@ -7,7 +7,7 @@ import * as collections from '../../../../src/app/collections/index.ts';
 import { undoHistory } from '../../../../src/app/live/index.ts';
 import { History } from '../../../../src/core/sync/upload/history.ts';
 import { generateKey, type KeyStatus, type open, type OpenOptions, type Store } from '../../../../src/index.ts';
-import { buildRelease, hasRelease } from '../../../support/released.ts';
+import { buildRelease, hasRelease } from '../../../support/releases/released.ts';
 import { afterEachTidy, later, openStore, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();

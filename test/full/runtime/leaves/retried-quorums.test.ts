@@ -6,8 +6,8 @@ import { z } from 'zod';
 import { collection, defineCollection } from '../../../../src/app/collections/index.ts';
 import { open as openPage } from '../../../../src/browser/open.ts';
 import type { Rule, Store } from '../../../../src/index.ts';
-import { fakeLocalStorage } from '../../../support/local-storage.ts';
-import { holdersOf, openHiddenCluster } from '../../../support/spaces.ts';
+import { fakeLocalStorage } from '../../../support/browser/local-storage.ts';
+import { holdersOf, openHiddenCluster } from '../../../support/features/spaces.ts';
 import { afterEachTidy, later, openStore, until } from '../../../support/stores.ts';
 import { useVirtualClock } from '../../../support/virtual-clock.ts';
 

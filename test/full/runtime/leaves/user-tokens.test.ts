@@ -11,7 +11,7 @@ import { sealedDial } from '../../../../src/platform/transport/seal.ts';
 import { syncUrl } from '../../../../src/platform/transport/sync-url.ts';
 import { dialWebSocket } from '../../../../src/platform/transport/ws.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { contentsOf, digestOf, digestOfBlob, openLeaf, openMember } from '../../../support/files.ts';
+import { contentsOf, digestOf, digestOfBlob, openLeaf, openMember } from '../../../support/features/files.ts';
 import { afterEachTidy, codeOf, codeThrown, later, QUICK } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -17,7 +17,7 @@ import { createToken } from '../../../../src/platform/auth/issuer.ts';
 import { silent } from '../../../../src/runtime/node/logger.ts';
 import { Operations } from '../../../../src/core/quorum/operations.ts';
 import { Readiness } from '../../../../src/api/store/space/readiness.ts';
-import { World, type WireNode } from '../../../support/wire.ts';
+import { World, type WireNode } from '../../../support/replicas/wire.ts';
 
 const opened: Store[] = [];
 

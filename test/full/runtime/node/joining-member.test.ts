@@ -1,7 +1,7 @@
 /** A member that has not reached its cluster yet does not claim that a feature is off, or that a node is unknown. */
 import { expect, test } from 'vitest';
 import { generateKey, issueToken, type Store } from '../../../../src/index.ts';
-import { openCluster, openMember } from '../../../support/spaces.ts';
+import { openCluster, openMember } from '../../../support/features/spaces.ts';
 import { afterEachTidy, codeOf, codeThrown, openStore, until } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -1,8 +1,8 @@
 /** A member that closes leaves its sessions usable on the other members. */
 import { expect, test } from 'vitest';
 import type { Space, Store } from '../../../../src/index.ts';
-import { startProxy } from '../../../support/proxy.ts';
-import { openCluster, openMember } from '../../../support/spaces.ts';
+import { startProxy } from '../../../support/network/proxy.ts';
+import { openCluster, openMember } from '../../../support/features/spaces.ts';
 import { afterEachTidy, later } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -11,8 +11,8 @@ import { openLmdb } from '../../../../src/platform/storage/lmdb/lmdb.ts';
 import type { OpenOptions, Store } from '../../../../src/index.ts';
 import { LocalSpace } from '../../../../src/api/store/space/local-space.ts';
 import { silent } from '../../../../src/runtime/node/logger.ts';
-import { FaultStorage } from '../../../support/fault-storage.ts';
-import { type Proxy, startProxy } from '../../../support/proxy.ts';
+import { FaultStorage } from '../../../support/storage/fault-storage.ts';
+import { type Proxy, startProxy } from '../../../support/network/proxy.ts';
 import {
   afterEachTidy,
   codeOf,

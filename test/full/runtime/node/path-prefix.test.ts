@@ -5,8 +5,8 @@ import { type AddressInfo, connect, type Socket } from 'node:net';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
 import { generateKey, type OpenOptions } from '../../../../src/index.ts';
-import { run, startNode } from '../../../support/cli-process.ts';
-import { findBrowser, Profile } from '../../../support/browser.ts';
+import { run, startNode } from '../../../support/processes/cli-process.ts';
+import { findBrowser, Profile } from '../../../support/browser/browser.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { afterEachTidy, later, openStore, temporaryDir } from '../../../support/stores.ts';
 

@@ -8,7 +8,7 @@ import { OPERATION_TTL_MS, Operations, OPERATIONS_MAX } from '../../../../src/co
 import { WallClock } from '../../../../src/core/replica/checks/wall-clock.ts';
 import type { Core, Now } from '../../../../src/core/sync/core.ts';
 import { actorOf } from '../../../support/arbitraries.ts';
-import { TestCopies } from '../../../support/space-copies.ts';
+import { TestCopies } from '../../../support/replicas/space-copies.ts';
 import { afterEachTidy, codeThrown, openStore, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -4,8 +4,8 @@ import { describe, expect, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import { open as openPage } from '../../../../src/browser/index.ts';
 import { generateKey, issueToken, open, type OpenOptions, type Store } from '../../../../src/index.ts';
-import { FakeLocks } from '../../../support/locks.ts';
-import { holdersOf, openCluster, openMember } from '../../../support/spaces.ts';
+import { FakeLocks } from '../../../support/browser/locks.ts';
+import { holdersOf, openCluster, openMember } from '../../../support/features/spaces.ts';
 import { afterEachTidy, temporaryDir, until } from '../../../support/stores.ts';
 
 vi.stubGlobal('WebSocket', WebSocket);

@@ -21,7 +21,7 @@ import {
 } from '../../../../src/index.ts';
 import { SharedNetwork } from '../../../../src/runtime/spaces/leaves/shared-network.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { startProxy } from '../../../support/proxy.ts';
+import { startProxy } from '../../../support/network/proxy.ts';
 import {
   allSettled,
   type ClusterOptions,
@@ -29,7 +29,7 @@ import {
   openCluster,
   openMember,
   PATIENT,
-} from '../../../support/spaces.ts';
+} from '../../../support/features/spaces.ts';
 import { afterEachTidy, codeOf, codeThrown, later, openStore, temporaryDir, until } from '../../../support/stores.ts';
 import { useVirtualClock } from '../../../support/virtual-clock.ts';
 

@@ -3,7 +3,7 @@ import { afterEach, expect, test, vi } from 'vitest';
 import { decodeSpacesMessage } from '../../../../src/core/protocol/spaces.ts';
 import type { Store } from '../../../../src/index.ts';
 import { Lanes } from '../../../../src/runtime/mesh/lanes.ts';
-import { allSettled, openMember } from '../../../support/spaces.ts';
+import { allSettled, openMember } from '../../../support/features/spaces.ts';
 import { afterEachTidy } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -4,7 +4,7 @@ import { Slot } from '../../../../src/api/store/device/slot.ts';
 import { generateKey, issueToken, type OpenOptions, type Store } from '../../../../src/index.ts';
 import { SharedNetwork } from '../../../../src/runtime/spaces/leaves/shared-network.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { holdersOf, openHiddenCluster } from '../../../support/spaces.ts';
+import { holdersOf, openHiddenCluster } from '../../../support/features/spaces.ts';
 import { afterEachTidy, codeOf, later, openStore, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();

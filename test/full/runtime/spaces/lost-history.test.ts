@@ -16,10 +16,10 @@ import {
   type Space,
   type Store,
 } from '../../../../src/index.ts';
-import { run } from '../../../support/cli-process.ts';
+import { run } from '../../../support/processes/cli-process.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { freePort } from '../../../support/ports.ts';
-import { allSettled, openMember } from '../../../support/spaces.ts';
+import { freePort } from '../../../support/network/ports.ts';
+import { allSettled, openMember } from '../../../support/features/spaces.ts';
 import { afterEachTidy, codeOf, openStore, QUICK, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -15,8 +15,8 @@ import type { ExportedItem, Store } from '../../../../src/index.ts';
 import { RECEIPT_MS } from '../../../../src/runtime/moves/plan.ts';
 import { collect } from '../../../support/collect.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { contentsOf, digested, digestOf, digestOfBlob } from '../../../support/files.ts';
-import { holdersOf, openCluster } from '../../../support/spaces.ts';
+import { contentsOf, digested, digestOf, digestOfBlob } from '../../../support/features/files.ts';
+import { holdersOf, openCluster } from '../../../support/features/spaces.ts';
 import { afterEachTidy, later, openStore, until } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -5,7 +5,7 @@ import { grantIn } from '../../../../src/core/cluster/space-grants.ts';
 import { type Authorization, type AuthorizeRequest, generateKey, issueToken } from '../../../../src/index.ts';
 import { parseToken } from '../../../../src/platform/auth/token.ts';
 import type { MemberSpaces } from '../../../../src/runtime/spaces/member-spaces.ts';
-import { openCluster } from '../../../support/spaces.ts';
+import { openCluster } from '../../../support/features/spaces.ts';
 import { afterEachTidy, codeOf, until } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -10,8 +10,8 @@ import {
   type Store,
 } from '../../../../src/index.ts';
 import { memoryStorage } from '../../../../src/platform/storage/memory.ts';
-import { type Proxy, startProxy } from '../../../support/proxy.ts';
-import { allSettled, holdersOf, openCluster, openHiddenCluster, openMember } from '../../../support/spaces.ts';
+import { type Proxy, startProxy } from '../../../support/network/proxy.ts';
+import { allSettled, holdersOf, openCluster, openHiddenCluster, openMember } from '../../../support/features/spaces.ts';
 import { afterEachTidy, later, openStore, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();

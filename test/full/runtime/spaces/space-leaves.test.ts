@@ -18,7 +18,7 @@ import {
   openCluster,
   openMember,
   PATIENT,
-} from '../../../support/spaces.ts';
+} from '../../../support/features/spaces.ts';
 import { afterEachTidy, codeOf, codeThrown, later, openStore, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();

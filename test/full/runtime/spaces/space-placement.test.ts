@@ -12,7 +12,7 @@ import type { CopyCount, HolderEntry } from '../../../../src/core/protocol/space
 import { Quorums } from '../../../../src/core/spaces/holder-list.ts';
 import { openReadOnly, restore, type Store } from '../../../../src/index.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { allSettled, holdersOf, openCluster, openMember, spacesOption } from '../../../support/spaces.ts';
+import { allSettled, holdersOf, openCluster, openMember, spacesOption } from '../../../support/features/spaces.ts';
 import { afterEachTidy, openStore, temporaryDir } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -8,7 +8,7 @@ import type { Channel } from '../../../../src/core/spaces/contract.ts';
 import { CopyStore } from '../../../../src/core/spaces/copy-store.ts';
 import { memoryStorage } from '../../../../src/platform/storage/memory.ts';
 import { LoggedStorage } from '../../../../src/platform/storage/wal/logged-storage.ts';
-import { allSettled, holdersOf, openCluster, openMember, spacesOption } from '../../../support/spaces.ts';
+import { allSettled, holdersOf, openCluster, openMember, spacesOption } from '../../../support/features/spaces.ts';
 import { afterEachTidy, codeThrown, openStore, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();

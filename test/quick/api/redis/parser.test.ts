@@ -4,7 +4,7 @@ import { Pattern } from '../../../../src/api/redis/commands/pattern.ts';
 import { Parser } from '../../../../src/api/redis/parser.ts';
 import { RedisError } from '../../../../src/api/redis/replies.ts';
 import { runs } from '../../../support/effort.ts';
-import { wireOf } from '../../../support/redis.ts';
+import { wireOf } from '../../../support/api/redis.ts';
 
 const LIMITS = { wordsMax: 8, bytesMax: 200 };
 

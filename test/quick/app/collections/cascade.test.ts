@@ -20,7 +20,7 @@ import {
 import type { Store } from '../../../../src/index.ts';
 import { runs } from '../../../support/effort.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { indexed } from '../../../support/indexes.ts';
+import { indexed } from '../../../support/features/indexes.ts';
 import { afterEachTidy, openStore, tidy } from '../../../support/stores.ts';
 
 afterEachTidy();

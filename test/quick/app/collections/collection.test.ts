@@ -12,7 +12,7 @@ import {
   set,
   storedAs,
 } from '../../../../src/app/collections/index.ts';
-import { openPair } from '../../../support/pair.ts';
+import { openPair } from '../../../support/features/pair.ts';
 import { afterEachTidy, codeThrown, later, openStore, until } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -20,7 +20,7 @@ import {
 import { ExactSum } from '../../../../src/app/collections/queries/sum.ts';
 import { StoreProvider, useSum } from '../../../../src/app/react/index.ts';
 import { runs } from '../../../support/effort.ts';
-import { indexed, reading } from '../../../support/indexes.ts';
+import { indexed, reading } from '../../../support/features/indexes.ts';
 import { afterEachTidy, codeThrown, openStore } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { expect, test, vi } from 'vitest';
 import { collection, counter, defineCollection, field, type RowOf } from '../../../../src/app/collections/index.ts';
 import { runs } from '../../../support/effort.ts';
-import { openPair } from '../../../support/pair.ts';
+import { openPair } from '../../../support/features/pair.ts';
 import { afterEachTidy, codeThrown, later, openStore } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -15,7 +15,7 @@ import {
   unique,
 } from '../../../../src/app/collections/index.ts';
 import { undoHistory } from '../../../../src/app/live/index.ts';
-import { indexed, reading } from '../../../support/indexes.ts';
+import { indexed, reading } from '../../../support/features/indexes.ts';
 import { afterEachTidy, codeThrown, openStore } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -38,7 +38,7 @@ import { generateKey, issueToken, type OpenOptions, openReadOnly, type Value } f
 import { values } from '../../../support/arbitraries.ts';
 import { runs } from '../../../support/effort.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { spacesOption } from '../../../support/spaces.ts';
+import { spacesOption } from '../../../support/features/spaces.ts';
 import { afterEachTidy, openStore, QUICK, temporaryDir } from '../../../support/stores.ts';
 
 afterEachTidy();

@@ -1,7 +1,7 @@
 /** The order of a ranked search, and the text that an input holds while an input method composes. */
 import { expect, test } from 'vitest';
 import { collection, defineCollection } from '../../../../src/app/collections/index.ts';
-import { indexed } from '../../../support/indexes.ts';
+import { indexed } from '../../../support/features/indexes.ts';
 import { afterEachTidy, codeThrown, openStore } from '../../../support/stores.ts';
 
 afterEachTidy();

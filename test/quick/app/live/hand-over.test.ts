@@ -9,7 +9,7 @@ import { collection, defineCollection, seed } from '../../../../src/app/collecti
 import { liveCatchUp } from '../../../../src/app/live/index.ts';
 import * as react from '../../../../src/app/react/index.ts';
 import * as vue from '../../../../src/app/vue/index.ts';
-import { openProxied } from '../../../support/files.ts';
+import { openProxied } from '../../../support/features/files.ts';
 import { afterEachTidy, later, openStore, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();

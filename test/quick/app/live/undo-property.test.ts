@@ -11,7 +11,7 @@ import { hostOf } from '../../../../crdts/handles/host-owner.ts';
 import { sourceOf } from '../../../../src/app/live/source.ts';
 import { unrecorded } from '../../../../src/app/live/unrecorded.ts';
 import { runs } from '../../../support/effort.ts';
-import { type ManualStore, manualStore, syncAll } from '../../../support/manual-stores.ts';
+import { type ManualStore, manualStore, syncAll } from '../../../support/features/manual-stores.ts';
 
 /** Without defaults, a row that lacks a field is reported as a problem. */
 const todos = defineCollection(

@@ -5,7 +5,7 @@ import type { Store } from '../../../../src/index.ts';
 import { type Live, live, liveStatus } from '../../../../src/app/live/index.ts';
 import { sourceOf } from '../../../../src/app/live/source.ts';
 import { runs } from '../../../support/effort.ts';
-import { openPair } from '../../../support/pair.ts';
+import { openPair } from '../../../support/features/pair.ts';
 import { afterEachTidy, codeThrown, later, openStore, until } from '../../../support/stores.ts';
 
 afterEachTidy();

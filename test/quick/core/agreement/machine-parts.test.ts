@@ -9,7 +9,7 @@ import { writeTableChanges } from '../../../../src/core/protocol/agreement-codec
 import { CHANGES_MAX } from '../../../../src/core/protocol/agreement.ts';
 import type { LeaseRow, RowChange, TableChanges } from '../../../../src/core/protocol/agreement.ts';
 import { Random } from '../../../../src/testing/kit/random.ts';
-import { Cluster } from '../../../support/machine-cluster.ts';
+import { Cluster } from '../../../support/agreement/machine-cluster.ts';
 
 function framesOf(lane: Lane): Uint8Array[] {
   const frames: Uint8Array[] = [];

@@ -1,8 +1,8 @@
 /** What the leader does for waiters and delays: turns that lapse, old tickets, and wall clocks that are wrong. */
 import { describe, expect, it } from 'vitest';
 import { afterTicket, type JobRow, type Operation, type Outcome } from '../../../../src/core/protocol/agreement.ts';
-import { requestId } from '../../../support/agreement-arbitraries.ts';
-import { Cluster } from '../../../support/machine-cluster.ts';
+import { requestId } from '../../../support/agreement/agreement-arbitraries.ts';
+import { Cluster } from '../../../support/agreement/machine-cluster.ts';
 
 describe('waiters for a lease', () => {
   const acquire = { type: 'acquire', name: 'l', owner: '', ttlMs: 60_000 } as const;

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { Answer, Operation, Outcome } from '../../../../src/core/protocol/agreement.ts';
-import { Cluster } from '../../../support/machine-cluster.ts';
-import type { Process } from '../../../support/machine-cluster.ts';
+import { Cluster } from '../../../support/agreement/machine-cluster.ts';
+import type { Process } from '../../../support/agreement/machine-cluster.ts';
 
 const put = (name: string, bytes = 1): Operation => ({
   type: 'put',

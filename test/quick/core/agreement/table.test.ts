@@ -6,7 +6,7 @@ import { changesBetween, Rows } from '../../../../src/core/agreement/table-rows.
 import { splitChanges, Table } from '../../../../src/core/agreement/table.ts';
 import { readTableChanges, writeTableChanges } from '../../../../src/core/protocol/agreement-codec.ts';
 import type { AgreedRow, JobRow, Operation, Outcome, TableChanges } from '../../../../src/core/protocol/agreement.ts';
-import { operations, requestId } from '../../../support/agreement-arbitraries.ts';
+import { operations, requestId } from '../../../support/agreement/agreement-arbitraries.ts';
 import { runs, SEED } from '../../../support/effort.ts';
 
 type Loose = { -readonly [Name in Exclude<keyof JobRow, 'kind'>]?: JobRow[Name] } & { kind: string };

@@ -12,7 +12,7 @@ import { ITEMS_MAX, listElements, listThings, thingsOf, wholeOf } from '../../..
 import type { Subject } from '../../../../src/core/inspect/subject.ts';
 import { inTurns } from '../../../../src/runtime/node/turns.ts';
 import { actorOf } from '../../../support/arbitraries.ts';
-import { StrictStore } from '../../../support/strict-store.ts';
+import { StrictStore } from '../../../support/storage/strict-store.ts';
 
 const NOW_MS = 1_000_000;
 

@@ -1,7 +1,7 @@
 /** `explain` lists a delete that an edit has survived, also after its tombstone is gone. */
 import { expect, test } from 'vitest';
 import { explain } from '../../../../src/core/inspect/explain.ts';
-import { Shifts } from '../../../support/shifts.ts';
+import { Shifts } from '../../../support/replicas/shifts.ts';
 
 const eventsOf = (shifts: Shifts, name: string): string[] =>
   explain(shifts.at(name).replica.subject(shifts.world.now()), 'title').items.flatMap(({ dots }) =>

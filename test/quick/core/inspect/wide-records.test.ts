@@ -12,8 +12,8 @@ import { pending } from '../../../../src/core/inspect/pending.ts';
 import { ValueBudget } from '../../../../src/core/inspect/place.ts';
 import type { Page } from '../../../../src/core/inspect/reports.ts';
 import type { Subject } from '../../../../src/core/inspect/subject.ts';
-import { actorOf, live, reset, times, tombstone } from '../../../support/flood.ts';
-import { World } from '../../../support/wire.ts';
+import { actorOf, live, reset, times, tombstone } from '../../../support/replicas/flood.ts';
+import { World } from '../../../support/replicas/wire.ts';
 
 const REGISTER = typed(keyPrefix('k'), 'register');
 

@@ -10,7 +10,7 @@ import {
   encodeMemberMessage,
 } from '../../../../src/core/protocol/agreement-leaf.ts';
 import { type Operation, TTL_MS_MAX } from '../../../../src/core/protocol/agreement.ts';
-import { operations, requestId } from '../../../support/agreement-arbitraries.ts';
+import { operations, requestId } from '../../../support/agreement/agreement-arbitraries.ts';
 import { runs, SEED } from '../../../support/effort.ts';
 import { codeThrown } from '../../../support/stores.ts';
 

@@ -9,7 +9,7 @@ import { endOfPrefix, keyPrefix, typed } from '../../../../crdts/encoding/path.t
 import { addToCounter } from '../../../../crdts/types/counter.ts';
 import { decodeFrame } from '../../../../src/core/protocol/codec.ts';
 import { OPERATION_TTL_MS, OPERATIONS_MAX, Operations } from '../../../../src/core/quorum/operations.ts';
-import { World, type WireNode } from '../../../support/wire.ts';
+import { World, type WireNode } from '../../../support/replicas/wire.ts';
 
 const RANGE = { start: keyPrefix('x'), end: endOfPrefix(keyPrefix('x')) };
 

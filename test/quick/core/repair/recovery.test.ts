@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { fromByteString, toByteString } from '../../../../crdts/encoding/bytes.ts';
 import { keyPrefix, typed } from '../../../../crdts/encoding/path.ts';
 import type { OrderedStore } from '../../../../crdts/ordered/store.ts';
-import { World } from '../../../support/wire.ts';
+import { World } from '../../../support/replicas/wire.ts';
 
 const ROW = `r\0\0${typed(keyPrefix('victim'), 'register')}`;
 

@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { roleInNodeWith } from '../../../../src/core/replica/roles.ts';
 import type { ReadingRule } from '../../../../src/core/replica/rules/validation/rule.ts';
-import { type WireNode, World } from '../../../support/wire.ts';
+import { type WireNode, World } from '../../../support/replicas/wire.ts';
 
 const atMostFive: ReadingRule = ({ type, oldValue = 0, newValue = 0 }, reader) =>
   type !== 'counter' || (Number(newValue) - Number(oldValue) <= 5 && reader.counter('n').get() === oldValue);

@@ -6,7 +6,7 @@ import { describe, expect, it } from 'vitest';
 import { MemoryStore } from '../../../../crdts/ordered/memory.ts';
 import { withheldIn } from '../../../../src/api/store/space/withheld-items.ts';
 import type { Grant } from '../../../../src/core/cluster/grants.ts';
-import { World, type WireNode } from '../../../support/wire.ts';
+import { World, type WireNode } from '../../../support/replicas/wire.ts';
 
 const keysOf = (node: WireNode): string[] => [...node.data.keys()];
 const rowsOf = ({ replica }: WireNode): number => [...replica.engine.records('0', '1')].length;

@@ -5,8 +5,8 @@ import { keyPrefix } from '../../../../crdts/encoding/path.ts';
 import { turnOn } from '../../../../crdts/types/toggle.ts';
 import { decodeFrame, encodeMessage } from '../../../../src/core/protocol/codec.ts';
 import type { PeerReport } from '../../../../src/core/protocol/terms.ts';
-import { HOUR_MS, Shifts } from '../../../support/shifts.ts';
-import type { WireNode } from '../../../support/wire.ts';
+import { HOUR_MS, Shifts } from '../../../support/replicas/shifts.ts';
+import type { WireNode } from '../../../support/replicas/wire.ts';
 
 function reportOf(shifts: Shifts, observer: string, name: string): PeerReport {
   const { members } = shifts.at(observer).replica.status(shifts.world.now());

@@ -1,7 +1,7 @@
 /** The simulator relies on these checks, so they must notice a broken state. */
 import { expect, test } from 'vitest';
 import { brokenInvariants } from '../../../../src/core/replica/invariants.ts';
-import { World } from '../../../support/wire.ts';
+import { World } from '../../../support/replicas/wire.ts';
 
 function leafInSync() {
   const world = new World();

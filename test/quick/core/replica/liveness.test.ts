@@ -1,7 +1,7 @@
 /** How a replica uses the failure detector: suspect and down peers, the consequences, and the status. */
 import { describe, expect, it } from 'vitest';
 import type { MemberReport, ReplicaStatus } from '../../../../src/core/replica/contract.ts';
-import { World, type WireNode } from '../../../support/wire.ts';
+import { World, type WireNode } from '../../../support/replicas/wire.ts';
 
 const NAMES = 'abcdefgh';
 

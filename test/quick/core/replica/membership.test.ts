@@ -9,7 +9,7 @@ import { endOfPrefix, keyPrefix } from '../../../../crdts/encoding/path.ts';
 import type { OrderedStore } from '../../../../crdts/ordered/store.ts';
 import { namesOf } from '../../../../src/core/cluster/membership.ts';
 import type { ReplicaOptions } from '../../../../src/core/replica/contract.ts';
-import { type WireNode, World } from '../../../support/wire.ts';
+import { type WireNode, World } from '../../../support/replicas/wire.ts';
 
 const OPTIONS: Partial<ReplicaOptions> = { cluster: '11'.repeat(16), pace: { roundDelayMs: 500 } };
 

@@ -12,7 +12,7 @@ import { RefusalInbox } from '../../../../src/core/replica/outcomes/refusal-inbo
 import { NOTE_MS } from '../../../../src/core/replica/rules/compensation/compensation-notes.ts';
 import { Notices } from '../../../../src/core/replica/rules/notifying/notices.ts';
 import { REFUSAL_STATE, REFUSED, refusalsIn, stateIn } from '../../../../src/core/replica/outcomes/stored-refusals.ts';
-import { findingsIn } from '../../../support/findings.ts';
+import { findingsIn } from '../../../support/storage/findings.ts';
 
 const nodeOf = (leaf: number): string => `${leaf}`.padStart(32, '0');
 

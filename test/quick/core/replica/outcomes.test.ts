@@ -22,7 +22,7 @@ import {
 } from '../../../../src/core/replica/outcomes/stored-refusals.ts';
 import { WITHHELD, WITHHELD_END } from '../../../../src/core/replica/outcomes/withholding.ts';
 import { encodeClock } from '../../../../src/core/sync/clocks/wire-clock.ts';
-import { type Sent, type WireNode, World } from '../../../support/wire.ts';
+import { type Sent, type WireNode, World } from '../../../support/replicas/wire.ts';
 
 /** "second" is allowed only after "first", so it is refused if the leaf sends just the values that it still holds. */
 const makeRole = roleInNodeWith([

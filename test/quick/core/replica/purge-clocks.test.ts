@@ -1,6 +1,6 @@
 /** The clock of a purge stays while a flag needs it, and is removed after that. */
 import { expect, test } from 'vitest';
-import { World } from '../../../support/wire.ts';
+import { World } from '../../../support/replicas/wire.ts';
 
 // The path of a flag's record continues with the bytes of its actor.
 test.each([0x00, 0xfe, 0xff])('for an actor that begins with the byte %i', (first) => {

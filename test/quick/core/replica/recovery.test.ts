@@ -11,7 +11,7 @@ import { DeadDots } from '../../../../src/core/replica/recovery/dead-dots.ts';
 import { devicesOf } from '../../../../src/core/replica/recovery/devices.ts';
 import { Random } from '../../../../src/testing/kit/random.ts';
 import { runs, SEED } from '../../../support/effort.ts';
-import { contentsOf, type Device, FORBIDDEN, LostCluster } from '../../../support/lost-cluster.ts';
+import { contentsOf, type Device, FORBIDDEN, LostCluster } from '../../../support/replicas/lost-cluster.ts';
 
 /** Since the backup, the server has written a key that no user may write. Ann holds it, and the members are restored. */
 function lostServerWrite(grant = {}, options = {}) {

@@ -6,9 +6,9 @@ import { addToCounter, counterValue } from '../../../../crdts/types/counter.ts';
 import { MEMBER_ATTEMPTS } from '../../../../src/core/quorum/attempt-notes.ts';
 import { Operations } from '../../../../src/core/quorum/operations.ts';
 import { reportsIn } from '../../../../src/core/replica/retries/reports.ts';
-import { HOUR_MS, replicaOf, RetryingCluster } from '../../../support/retries.ts';
+import { HOUR_MS, replicaOf, RetryingCluster } from '../../../support/replicas/retries.ts';
 import { counter, register, set } from '../../../support/rules/simulate.ts';
-import { TestCopies, type TestCopy } from '../../../support/space-copies.ts';
+import { TestCopies, type TestCopy } from '../../../support/replicas/space-copies.ts';
 
 type Compose = (data: Handles<void>) => unknown;
 

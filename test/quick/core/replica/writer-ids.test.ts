@@ -8,8 +8,8 @@ import { Clock } from '../../../../crdts/causality/clock.ts';
 import { type Actor, actorFrom } from '../../../../crdts/causality/dot.ts';
 import type { Grant } from '../../../../src/core/cluster/grants.ts';
 import { encodeClock } from '../../../../src/core/sync/clocks/wire-clock.ts';
-import { ScriptedPeer } from '../../../support/scripted-peer.ts';
-import { World, type WireNode } from '../../../support/wire.ts';
+import { ScriptedPeer } from '../../../support/replicas/scripted-peer.ts';
+import { World, type WireNode } from '../../../support/replicas/wire.ts';
 
 const NONE = new Uint8Array(0);
 const TOKEN: Grant = { id: '0123456789abcdef', mode: 'write', prefixes: [''], expiresMs: null };

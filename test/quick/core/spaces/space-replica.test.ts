@@ -8,7 +8,7 @@ import type { HolderState } from '../../../../src/core/protocol/spaces.ts';
 import type { Level, Outcome } from '../../../../src/core/protocol/terms.ts';
 import { roleInNodeWith } from '../../../../src/core/replica/roles.ts';
 import type { ProposedWrite } from '../../../../src/core/replica/rules/validation/rule.ts';
-import { idOf, TestCopies, type TestCopy } from '../../../support/space-copies.ts';
+import { idOf, TestCopies, type TestCopy } from '../../../support/replicas/space-copies.ts';
 
 const X = typed(keyPrefix('x'), 'register');
 const N = typed(keyPrefix('n'), 'counter');

@@ -6,7 +6,7 @@ import { keyPrefix, typed } from '../../../../crdts/encoding/path.ts';
 import { setRegister } from '../../../../crdts/types/register.ts';
 import { Cancelled } from '../../../../src/browser/orders/cancelled.ts';
 import { roleInNodeWith } from '../../../../src/core/replica/roles.ts';
-import { World } from '../../../support/wire.ts';
+import { World } from '../../../support/replicas/wire.ts';
 
 const set = (key: string, value: string) => setRegister(typed(keyPrefix(key), 'register'), value, 0);
 

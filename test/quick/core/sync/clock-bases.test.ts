@@ -8,7 +8,7 @@ import { decodeSession, encodeSession, encodeWholeSession } from '../../../../sr
 import type { ReplicaOptions } from '../../../../src/core/replica/contract.ts';
 import { ClockBases } from '../../../../src/core/sync/clocks/clock-bases.ts';
 import { Random } from '../../../../src/testing/kit/random.ts';
-import { type WireNode, World } from '../../../support/wire.ts';
+import { type WireNode, World } from '../../../support/replicas/wire.ts';
 
 const CLUSTER = '11'.repeat(16);
 const OPTIONS: Partial<ReplicaOptions> = { cluster: CLUSTER };

@@ -1,6 +1,6 @@
 /** A member with many idle leaves works per interval, not per leaf's heartbeat times the number of leaves. */
 import { expect, test, vi } from 'vitest';
-import { World } from '../../../support/wire.ts';
+import { World } from '../../../support/replicas/wire.ts';
 
 test('the heartbeats of 100 leaves share a few ticks, cause no further work, and keep every link open', () => {
   const world = new World();

@@ -1,6 +1,6 @@
 /** Two members that are both in their first sync, while the established member drops a tombstone without them. */
 import { describe, expect, it } from 'vitest';
-import { type WireNode, World } from '../../../support/wire.ts';
+import { type WireNode, World } from '../../../support/replicas/wire.ts';
 
 /** Gives `to` the records of `from`. The link breaks before the round completes, and no record goes the other way. */
 function syncInPart(world: World, from: WireNode, to: WireNode): void {

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { MemoryStore } from '../../../../crdts/ordered/memory.ts';
 import { roleInNodeWith } from '../../../../src/core/replica/roles.ts';
 import { refusalsIn } from '../../../../src/core/replica/outcomes/stored-refusals.ts';
-import { type WireNode, World } from '../../../support/wire.ts';
+import { type WireNode, World } from '../../../support/replicas/wire.ts';
 
 function copyOf({ store }: WireNode): MemoryStore {
   const copy = new MemoryStore();

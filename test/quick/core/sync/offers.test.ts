@@ -5,8 +5,8 @@ import { keyPrefix } from '../../../../crdts/encoding/path.ts';
 import type { Grant } from '../../../../src/core/cluster/grants.ts';
 import { decodeMessage, encodeMessage } from '../../../../src/core/protocol/codec.ts';
 import type { Message, Offer } from '../../../../src/core/protocol/messages.ts';
-import { ScriptedPeer } from '../../../support/scripted-peer.ts';
-import { type WireNode, World } from '../../../support/wire.ts';
+import { ScriptedPeer } from '../../../support/replicas/scripted-peer.ts';
+import { type WireNode, World } from '../../../support/replicas/wire.ts';
 
 const GRANT: Grant = { id: '0123456789abcdef', mode: 'write', prefixes: [''], expiresMs: null };
 const NONE = new Uint8Array(0);

@@ -6,7 +6,7 @@ import { decodeFrame, encodeMessage } from '../../../../src/core/protocol/codec.
 import { ClockLog } from '../../../../src/core/sync/clocks/clock-log.ts';
 import { PeerClock } from '../../../../src/core/sync/clocks/peer-clock.ts';
 import { Random } from '../../../../src/testing/kit/random.ts';
-import { type WireNode, World } from '../../../support/wire.ts';
+import { type WireNode, World } from '../../../support/replicas/wire.ts';
 
 function audience(prefixes: readonly string[]): { world: World; member: WireNode; leaves: WireNode[] } {
   const world = new World();

@@ -3,8 +3,8 @@ import { describe, expect, it } from 'vitest';
 import { encodeMessage } from '../../../../src/core/protocol/codec.ts';
 import { type Message, MESSAGE_BYTES_MAX, WINDOW_BYTES_MAX } from '../../../../src/core/protocol/messages.ts';
 import { PARTS_BYTES_MAX, REASSEMBLY_MS_MAX } from '../../../../src/core/sync/flow/reassembly.ts';
-import { ScriptedPeer } from '../../../support/scripted-peer.ts';
-import { type WireNode, World } from '../../../support/wire.ts';
+import { ScriptedPeer } from '../../../support/replicas/scripted-peer.ts';
+import { type WireNode, World } from '../../../support/replicas/wire.ts';
 
 const PART_BYTES = 65_000;
 const part = (bytes = new Uint8Array(PART_BYTES), isLast = false): Message => ({ type: 'part', bytes, isLast });

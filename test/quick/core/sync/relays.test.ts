@@ -7,7 +7,7 @@ import { describe, expect, test } from 'vitest';
 import { readRecords } from '../../../../crdts/records/record.ts';
 import { Reader } from '../../../../crdts/encoding/bytes.ts';
 import { runs } from '../../../support/effort.ts';
-import { type WireNode, World } from '../../../support/wire.ts';
+import { type WireNode, World } from '../../../support/replicas/wire.ts';
 
 function members(world: World, count: number): WireNode[] {
   const nodes = Array.from({ length: count }, (_, i) => world.node(`n${i}`));

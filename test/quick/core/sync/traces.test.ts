@@ -6,7 +6,7 @@ import { keyPrefix, typed } from '../../../../crdts/encoding/path.ts';
 import type { SentRecord } from '../../../../crdts/records/record.ts';
 import { setRegister } from '../../../../crdts/types/register.ts';
 import { Traces } from '../../../../src/core/sync/traces.ts';
-import { World, type WireNode } from '../../../support/wire.ts';
+import { World, type WireNode } from '../../../support/replicas/wire.ts';
 
 const CONTEXT = Uint8Array.of(4, 2);
 

@@ -10,7 +10,7 @@ import type { Grant } from '../../../../src/core/cluster/grants.ts';
 import { decodeFrame, encodeMessage } from '../../../../src/core/protocol/codec.ts';
 import { roleInNodeWith } from '../../../../src/core/replica/roles.ts';
 import { encodeClock } from '../../../../src/core/sync/clocks/wire-clock.ts';
-import { type WireNode, World } from '../../../support/wire.ts';
+import { type WireNode, World } from '../../../support/replicas/wire.ts';
 
 const makeRole = roleInNodeWith([({ newValue }) => newValue !== 'bad']);
 const pathOf = (key: string) => typed(keyPrefix(key), 'register');

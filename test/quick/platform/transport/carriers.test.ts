@@ -2,8 +2,8 @@
 import { expect, test } from 'vitest';
 import { Carriers } from '../../../../src/platform/transport/carriers.ts';
 import { Channels } from '../../../../src/platform/transport/channels.ts';
-import { memoryNetwork } from '../../../support/memory-transport.ts';
-import { Probe } from '../../../support/transport.contract.ts';
+import { memoryNetwork } from '../../../support/network/memory-transport.ts';
+import { Probe } from '../../../support/network/transport.contract.ts';
 
 /** `accepted` has the member's end of each connection. Its channels echo. */
 function site() {

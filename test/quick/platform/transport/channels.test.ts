@@ -3,8 +3,8 @@ import { expect, test } from 'vitest';
 import { FRAME_BYTES_MAX, WINDOW_BYTES_MAX } from '../../../../src/core/protocol/messages.ts';
 import { Channels, CHANNELS_BYTE, CHANNELS_MAX } from '../../../../src/platform/transport/channels.ts';
 import { type Connection, type DialOnce } from '../../../../src/platform/transport/contract.ts';
-import { memoryNetwork } from '../../../support/memory-transport.ts';
-import { pair, Probe, transportContract } from '../../../support/transport.contract.ts';
+import { memoryNetwork } from '../../../support/network/memory-transport.ts';
+import { pair, Probe, transportContract } from '../../../support/network/transport.contract.ts';
 
 const NODE = new Uint8Array(16);
 

@@ -10,7 +10,7 @@ import {
   silent,
   unavailable,
   Voters,
-} from '../../../support/voters.ts';
+} from '../../../support/agreement/voters.ts';
 
 let voters: Voters;
 let store: Coordination;

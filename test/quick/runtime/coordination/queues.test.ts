@@ -9,7 +9,7 @@ import {
   observe,
   unavailable,
   Voters,
-} from '../../../support/voters.ts';
+} from '../../../support/agreement/voters.ts';
 
 let voters: Voters;
 let clock: Clock;

@@ -8,7 +8,7 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { HearsayError } from '../../../../crdts/errors/error.ts';
 import type { Discovery } from '../../../../src/platform/discovery/contract.ts';
-import { memoryLan, type MemoryLan } from '../../../support/memory-discovery.ts';
+import { memoryLan, type MemoryLan } from '../../../support/network/memory-discovery.ts';
 import { attachSyncServer, dialWebSocket } from '../../../../src/platform/transport/ws.ts';
 import { AddressBook, ADDRESSES_MAX, WRONG_ADDRESS_MS } from '../../../../src/runtime/mesh/address-book.ts';
 import type { Connection, Dial, DialOnce } from '../../../../src/platform/transport/contract.ts';

@@ -5,7 +5,7 @@ import { healthText } from '../../../../../src/api/diagnosis/contact.ts';
 import type { Status } from '../../../../../src/api/types/responses.ts';
 import { findWarnings } from '../../../../../src/api/diagnosis/warnings.ts';
 import type { Freshness } from '../../../../../src/core/replica/members/freshness.ts';
-import { HOUR_MS, Shifts } from '../../../../support/shifts.ts';
+import { HOUR_MS, Shifts } from '../../../../support/replicas/shifts.ts';
 
 const freshnessAt = (shifts: Shifts, name: string): Freshness => shifts.at(name).replica.freshness(shifts.world.now())!;
 

@@ -8,7 +8,7 @@ import type { ReadingRule } from '../../../../../src/core/replica/rules/validati
 import { AUTHOR_WAIT_MS } from '../../../../../src/core/sync/author-wait.ts';
 import { Random } from '../../../../../src/testing/kit/random.ts';
 import { runs, SEED } from '../../../../support/effort.ts';
-import { type WireNode, World } from '../../../../support/wire.ts';
+import { type WireNode, World } from '../../../../support/replicas/wire.ts';
 
 const USERS = ['ann', 'bob', 'cat'] as const;
 type User = (typeof USERS)[number];

@@ -1,0 +1,209 @@
+/**
+ * Stories of `testApp` that once found a bug. Each has a mutant that puts the bug back.
+ *
+ * A story is only a seed and some step numbers, so a change in timing or in the app can make it miss its bug. Its mutant
+ * then survives. Run `testBoard` with that mutant and many `runs`, and record the `seed` and `replay` of its failure.
+ */
+import { type AppMutant, TEAMS } from '../mutants/app-mutants.ts';
+import type { Patch } from '../mutants/bundled-mutants.ts';
+
+export interface RecordedStory extends Omit<AppMutant, 'fault'> {
+  readonly name: string;
+  /** Patches that the story needs with and without its bug. */
+  readonly timing?: readonly Patch[];
+}
+
+/** Gives links the timing of 0.5.0: no offer, and one push in flight. A story that is hard to find again can keep its seed with this. */
+export const RELEASED_TIMING: readonly Patch[] = [
+  ['core/replica/links/hello-exchange', "role === 'leaf' && link.proven !== null", 'false'],
+  ['core/sync/flow/round-trip', 'this.#shortestMs >= DISTANT_MS', 'false'],
+];
+
+export const RECORDED_STORIES: readonly RecordedStory[] = [
+  {
+    name: 'a sign-out leaves no database of a space that the leader tab had open',
+    options: { hasUndo: false, tabs: 2, spaces: TEAMS, faults: ['storage', 'deletedSpace'] },
+    seed: 2,
+    replay: [1, 2, 3, 4, 5, 6],
+    law: 'Law6',
+    // The original bug was a race with a late tab, which this story no longer reaches. This mutant is coarser.
+    patches: [['browser/storage/erase', '[...(await spaces.find()).keys()].map(eraseSpace)', '[]']],
+  },
+  {
+    name: 'the files of a leader tab that has died are uploaded or handed back',
+    options: { tabs: 3, space: 'team:7' },
+    seed: 129,
+    replay: [35, 36, 37],
+    law: 'Law5',
+    patches: [['browser/spaces/space-tally', 'context.features.files', 'undefined']],
+  },
+  {
+    name: "a follower tab's refused restore of a counter is listed with its whole amount",
+    options: { tabs: 2, spaces: TEAMS, faults: ['storage', 'deletedSpace'] },
+    seed: 125,
+    replay: [8, 17, 24, 25],
+    law: 'Law5',
+    patches: [['core/replica/rules/notifying/notices', "counterValue(ofKind(own, 'live'))", 'counterValue([event])']],
+  },
+  {
+    name: "a follower tab's removal covers a value that a member has put back meanwhile",
+    options: { relations: 'all', tabs: 2, hasRedo: true, faults: ['storage'] },
+    seed: 7,
+    replay: [14, 15, 33],
+    law: 'Law1',
+    patches: [['browser/orders/shown', 'this.#isCompensatingValue(path, entry)', 'false']],
+  },
+  {
+    name: 'the undo of a refused delete that another tab had made first restores nothing twice',
+    options: { relations: 'orphans', tabs: 2 },
+    seed: 32,
+    replay: [5, 11, 12, 13, 14, 15, 20, 23, 24],
+    law: 'Law1',
+    // Either mechanism saves this story: the second delete writes tombstones of its own, or its undo depends on the first.
+    // browser/orders.test.ts has a case that needs the dependency.
+    patches: [
+      ['browser/orders/shown', 'this.#repeatedRemoval(path, entries, unseen)', 'null'],
+      ['browser/orders/orders', 'dotsOfRuns(result.earlier?.runs ?? [])', '[]'],
+    ],
+  },
+  {
+    name: "a follower's cascade includes the children that another tab has just deleted",
+    options: { relations: 'all', tabs: 2, hasRedo: true, faults: ['storage'] },
+    seed: 211,
+    replay: [5, 7, 11],
+    law: 'Law1',
+    patches: [['browser/orders/shown', 'this.#repeatedRemoval(path, entries, unseen)', 'null']],
+  },
+  {
+    name: 'a restored row keeps its defaults after a refused delete and a late one',
+    options: { relations: 'all' },
+    seed: 216,
+    replay: [12, 16, 19, 22, 23, 31, 40],
+    law: 'Law1',
+    patches: [['core/replica/rules/compensation/values', 'this.#deletesThatMiss(rowId).has(batchOf(event))', 'false']],
+  },
+  {
+    name: "a follower's reset covers a counter that a member has put back meanwhile",
+    options: { isOnlyEditing: true, tabs: 2, hasRedo: true },
+    seed: 216,
+    replay: [3, 4],
+    law: 'Law1',
+    patches: [['browser/orders/shown', '!held.has(chain.actor + chain.begin)', 'false']],
+  },
+  {
+    name: 'live values drop a rejected write although its leader dies before it answers',
+    options: { relations: 'orphans', tabs: 2, hasRedo: true },
+    seed: 203,
+    replay: [25, 30, 31, 32],
+    law: 'Law11',
+    patches: [['browser/follower/following', 'this.#reportIfWithdrawn(pending, isRejected)', 'null']],
+  },
+  {
+    name: 'an orphan that is deleted and then restored with its parent leaves the list',
+    options: { relations: 'orphans', hasRules: false },
+    seed: 111,
+    replay: [18, 19, 20, 21, 24, 25, 27, 30, 31, 34, 38],
+    law: 'Law11',
+    patches: [
+      [
+        'app/collections/orphans/orphans',
+        'this.#finder.staysListed(id, receipt)',
+        'this.#finder.staysListed(id, receipt) && (this.#change([this.#state.idOf(receipt)], []), true)',
+      ],
+    ],
+  },
+  {
+    name: 'a vote is validated apart from those that a stopped member has passed only to devices',
+    options: { hasUndo: false, isOnlyVoting: true, members: 2, faults: ['outage'] },
+    seed: 3,
+    replay: [7, 8, 9, 10, 11, 12, 13, 14, 15],
+    law: 'Law1',
+    patches: [['core/replica/rules/validation/forwarded', 'parts.length < 2', 'true']],
+  },
+  {
+    name: 'the votes of a device that has restarted are validated one by one while a member is away',
+    options: { hasUndo: false, isOnlyVoting: true, members: 2, faults: ['outage'] },
+    seed: 53,
+    replay: [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18],
+    law: 'Law1',
+    patches: [
+      ['core/sync/upload/history', '!isBefore(this.#overflow)', 'false'],
+      ['core/sync/upload/batch-reader', '!this.#history.mayBeSent(dot)', 'false'],
+    ],
+  },
+  {
+    name: "a follower's delete covers a value that another tab's refused write had replaced",
+    options: { tabs: 2, hasRedo: true, faults: ['storage'] },
+    seed: 640_037,
+    replay: [32, 34, 35, 38],
+    law: 'Law1',
+    patches: [['browser/orders/shown', 'this.#overtakenRemoval(path, entries, unseen)', 'null']],
+  },
+  {
+    name: 'law 4 lets an undo pass the insert of a row that another user refers to',
+    options: { relations: 'all', hasRules: false },
+    seed: 640_076,
+    replay: [17, 21, 22, 29],
+    law: 'Law4',
+    patches: [['testing/app/undo', 'this.#isInUse(write)', 'false']],
+  },
+  {
+    name: 'a closed space loses the keys that `authorize` no longer allows',
+    options: { spaces: TEAMS },
+    seed: 640_105,
+    replay: [5, 26, 27, 32, 34],
+    law: 'Law6',
+    patches: [['runtime/spaces/leaves/lost-spaces-server', 'isPartial && !losses.has(name)', 'false']],
+  },
+  {
+    name: 'a commit that the checks have caused ends with its tab',
+    options: { tabs: 2, hasRedo: true, faults: ['storage'] },
+    timing: RELEASED_TIMING,
+    seed: 640_069,
+    replay: [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22],
+    law: 'Threw',
+    patches: [['testing/app/device', 'this.process.run(() => data.status())', 'data.status()']],
+  },
+  {
+    name: 'an abandoned batch does not make a delete depend on an unrelated move',
+    options: { trash: 'all' },
+    seed: 1_001,
+    replay: [9, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27],
+    law: 'Law9',
+    patches: [['app/collections/orphans/unsent-moves', 'write.currentDots.length === 0', 'false']],
+  },
+  {
+    name: 'a delete does not depend on the undo of an unrelated delete',
+    options: { trash: 'all' },
+    seed: 2_014,
+    replay: [16, 21, 27, 28],
+    law: 'Law9',
+    patches: [
+      ['app/collections/orphans/unsent-moves', 'cameWith(entry, id)', "id.kind === 'live' && cameWith(entry, id)"],
+    ],
+  },
+  {
+    name: 'the undo of a refused write is refused, although a change of rights has taken that write out of the clock',
+    options: { relations: 'all', tabs: 2, hasRedo: true },
+    seed: 567_500_002,
+    replay: [7, 10, 16, 19, 20, 39],
+    law: 'Law4',
+    patches: [['core/sync/upload/upload', 'peer.contains(earlier)', 'peer.hasAll(earlier)']],
+  },
+  {
+    name: 'law 5 lets a member drop the mark of a row whose insert it has refused',
+    options: { trash: 'all', tabs: 2, hasRedo: true },
+    seed: 1_701_315_002,
+    replay: [7, 8, 23, 29],
+    law: 'Law5',
+    patches: [['testing/app/member-deletes', 'followsRefusedInsert(ledger, engine, write)', 'false']],
+  },
+  {
+    name: "a follower tab repeats the leader's reset of a counter that has older tombstones",
+    options: { tabs: 2, hasRedo: true, faults: ['storage'] },
+    seed: 207_578_002,
+    replay: [4, 20, 31],
+    law: 'Law1',
+    patches: [['browser/orders/shown', 'this.#resetsShown(path, removal)', 'false']],
+  },
+];
