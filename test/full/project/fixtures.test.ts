@@ -32,6 +32,7 @@ import { openLmdb } from '../../../src/platform/storage/lmdb/lmdb.ts';
 import { parseSchedule, runSchedule } from '../../../src/testing/index.ts';
 import { cursorOf } from '../../../src/api/store/space/cursor.ts';
 import { collect } from '../../support/collect.ts';
+import { readDevice } from '../../support/releases/device-fixture.ts';
 import { featuresIn } from '../../support/releases/features-fixture.ts';
 import { makeRelease, packetOf, proofOf } from '../../support/releases/make-fixtures.ts';
 import {
@@ -75,7 +76,7 @@ const THIRD = {
 
 /** What has come since the newest release, and so is in no folder yet: empty when a release is made. */
 const NEWER: { readonly messages: readonly Message['type'][]; readonly keySpaces: readonly string[] } = {
-  messages: ['offer'],
+  messages: [],
   keySpaces: [],
 };
 
@@ -325,6 +326,14 @@ describe.each(RELEASES)('files written by version $version', (release) => {
     expect(runSchedule(parseSchedule(release.schedule)).failure?.message).toBeUndefined();
   });
 });
+
+test.each(RELEASES.filter(({ version }) => !/^0\.[1-5]\./.test(version)))(
+  '[STORAGE] a device of version $version keeps its starter rows, its pause and its kept spaces',
+  async ({ version }) => {
+    const folder = `${FIXTURES}/v${version}`;
+    expect(await readDevice(folder)).toMatchObject(JSON.parse(readFileSync(`${folder}/device.json`, 'utf8')) as object);
+  },
+);
 
 test('[BACKUP] the first format of spaces is read, from a store and from its backups', async () => {
   await expectSpaces(JSON.parse(readFileSync(`${FIXTURES}/spaces.json`, 'utf8')) as SpacesFixture);

@@ -66,6 +66,7 @@ import {
   valuesOf,
 } from './release.ts';
 import { textOf as textOfCursor } from '../../../src/api/store/space/cursor.ts';
+import { writeDevice } from './device-fixture.ts';
 import { makeFeaturesFixture } from './features-fixture.ts';
 import { makeSpacesFixture } from './spaces-fixture.ts';
 import { type WireNode, World } from '../replicas/wire.ts';
@@ -211,6 +212,10 @@ function someMessages(): { name: string; number: number; message: Message }[] {
     ['hello of a store that is new and alone', { ...hello, cluster: none, actor: none, isLone: true }],
     ['hello of a leaf', leaf],
     ['hello of a member that keeps stocks, after a merge', { ...hello, keepsStocks: true, generation: 37 }],
+    [
+      'hello of a member that states its release',
+      { ...hello, restsWithMembers: true, offers: true, readsCompressedUploads: true, release: '0.6.0' },
+    ],
     ['ask for nothing', { type: 'ask', shard, clock: null, floors: null }],
     ['ask for everything', { type: 'ask', shard, clock: none, floors: none }],
     [
@@ -828,6 +833,7 @@ async function main(): Promise<void> {
     writeFileSync(join(dir, `${name}.json`), `${JSON.stringify(contents, null, 1)}\n`);
   writeFileSync(join(dir, 'schedule.json'), schedule);
   await writeLmdb(join(dir, 'store'), files.stores[0] as StoreFixture);
+  await writeDevice(dir);
   process.stdout.write(`${dir}\n`);
 }
 

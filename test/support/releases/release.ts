@@ -9,6 +9,7 @@
  *     backups.json         backups of the first, a full one and an incremental one; from 0.2.0 on
  *     spaces.json          a member with spaces, and its backups; from 0.2.0 on
  *     features.json        a member and a leaf with deadlines, stocks, a trash and more, and their export; from 0.4.0 on
+ *     device/, device.json a real leaf's data directory with starter rows and a pause, and what it holds; from 0.6.0 on
  *     files.json           what users keep: keys, tokens, sessions, positions of feeds, changes of `hearsay/crdts`
  *     schedule.json        a schedule of the simulator
  *
