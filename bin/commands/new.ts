@@ -33,6 +33,20 @@ const NAME_LENGTH_MAX = 64;
 /** npm leaves .gitignore out of packages, so it cannot come from the example. */
 const GITIGNORE = 'node_modules/\ndist/\n.hearsay*/\n*.key\n';
 
+/**
+ * The dependencies that have an install script. npm 12 warns about a script that the app does not list, and pnpm fails.
+ * Each script compiles a native addon, and only if its package has no binary for the machine.
+ */
+const ALLOWED_SCRIPTS = { bufferutil: true, lmdb: true, 'msgpackr-extract': true };
+
+/** pnpm reads its settings from this file, even in a project that is not a workspace. */
+const PNPM_WORKSPACE = [
+  '# For pnpm: which install scripts may run. npm reads `allowScripts` in package.json.',
+  'allowBuilds:',
+  ...Object.keys(ALLOWED_SCRIPTS).map((name) => `  ${name}: true`),
+  '',
+].join('\n');
+
 /** Returns the file that opens the store, and the command that starts the app. Only the shop has no bundler. */
 function layoutOf(template: string): { readonly opener: string; readonly start: string } {
   if (template === 'shop') return { opener: 'app/main.js', start: 'npm start' };
@@ -96,7 +110,11 @@ function filesOf(template: string, framework: string, name: string): Files {
   const dependencies = { ...manifest.dependencies, hearsay: `file:${tarball}` };
   return new Map<string, string | Buffer>([
     ...files,
-    ['package.json', `${JSON.stringify({ ...manifest, name, dependencies }, null, 2)}\n`],
+    [
+      'package.json',
+      `${JSON.stringify({ ...manifest, name, dependencies, allowScripts: ALLOWED_SCRIPTS }, null, 2)}\n`,
+    ],
+    ['pnpm-workspace.yaml', PNPM_WORKSPACE],
     // Apps take turns on one port, and so share an origin. Each needs a store of its own there.
     [opener, textIn(files, opener).replace(`name: '${template}'`, `name: '${name}'`)],
     ['.gitignore', GITIGNORE],

@@ -10,8 +10,18 @@ import { later } from './stores.ts';
 
 type Manifest = Record<'dependencies' | 'devDependencies' | 'scripts', Record<string, string>>;
 
-export const manifestOf = (dir: string): Manifest & { name: string } =>
+export const manifestOf = (dir: string): Manifest & { name: string; allowScripts: Record<string, boolean> } =>
   JSON.parse(readFileSync(join(dir, 'package.json'), 'utf8'));
+
+/** Lists the packages in the package-lock.json of `dir` that have an install script. */
+export function packagesWithScripts(dir: string): { name: string; isDev: boolean }[] {
+  const { packages } = JSON.parse(readFileSync(join(dir, 'package-lock.json'), 'utf8')) as {
+    packages: Record<string, { hasInstallScript?: boolean; dev?: boolean }>;
+  };
+  return Object.entries(packages)
+    .filter(([, { hasInstallScript }]) => hasInstallScript === true)
+    .map(([path, { dev }]) => ({ name: path.replace(/^.*node_modules\//, ''), isDev: dev === true }));
+}
 
 /** Unpacks the app's tarball of hearsay. Links the other packages that the two declare, and no more, to our own. */
 export function installApp(app: string): void {

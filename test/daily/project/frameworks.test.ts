@@ -4,7 +4,7 @@
  */
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { npmOutputs, npmRun } from '../../support/apps.ts';
+import { manifestOf, npmOutputs, npmRun, packagesWithScripts } from '../../support/apps.ts';
 import { run } from '../../support/cli-process.ts';
 import { edit } from '../../support/new-app.ts';
 import { npmInstall } from '../../support/package.ts';
@@ -21,6 +21,10 @@ test.for(['vue', 'svelte'])(
     expect(await run(['new', app, '--framework', framework])).toMatchObject({ code: 0 });
     const unreachable = await npmInstall(app, ['--ignore-scripts']);
     context.skip(!needs(`access to a registry: ${unreachable}`, unreachable === undefined), unreachable);
+
+    // npm 12 would warn about an install script that the app does not list, and pnpm would fail.
+    const { allowScripts } = manifestOf(app);
+    expect(packagesWithScripts(app).filter(({ name }) => !(name in allowScripts))).toEqual([]);
 
     expect(await npmOutputs(app, ['build'])).toEqual({
       stdout: expect.not.stringMatching(/(?<! 0 )warn/i),

@@ -3,8 +3,9 @@ import { execFileSync } from 'node:child_process';
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
+import { parse } from 'yaml';
 import { filesIn } from '../../../../bin/system/tarball.ts';
-import { installApp, manifestOf } from '../../../support/apps.ts';
+import { installApp, manifestOf, packagesWithScripts } from '../../../support/apps.ts';
 import { run } from '../../../support/cli-process.ts';
 import { repository } from '../../../support/package.ts';
 import { afterEachTidy, temporaryDir } from '../../../support/stores.ts';
@@ -33,6 +34,16 @@ test('an app gets a safe name and a hearsay of its own, which can create the nex
   const printed = execFileSync(process.execPath, [program, 'new', '.', '--json'], { cwd: next, encoding: 'utf8' });
   expect(JSON.parse(printed)).toMatchObject({ name: 'app', template: 'todo' });
   expect(readdirSync(next, { recursive: true })).toContain(manifestOf(next).dependencies['hearsay']?.slice(5));
+});
+
+test('an app lists the install scripts of its hearsay, for npm and for pnpm', async () => {
+  const app = join(temporaryDir(), 'app');
+  expect(await run(['new', app])).toMatchObject({ code: 0 });
+  const { allowScripts } = manifestOf(app);
+  const names = packagesWithScripts(repository).flatMap(({ name, isDev }) => (isDev ? [] : [name]));
+  expect(names).toContain('lmdb');
+  expect(names.filter((name) => !(name in allowScripts))).toEqual([]);
+  expect(parse(readFileSync(join(app, 'pnpm-workspace.yaml'), 'utf8'))).toEqual({ allowBuilds: allowScripts });
 });
 
 test('a directory that is not empty, a file and an empty name are refused, and nothing changes', async () => {
