@@ -31,7 +31,7 @@ jobs:
       - uses: actions/checkout@v4
       - uses: actions/setup-node@v4
         with:
-          node-version: 20
+          node-version: 26
           cache: npm
       - run: npm ci
       - run: npm test
@@ -42,7 +42,7 @@ jobs:
     timeout-minutes: 120
     # .ci/install-tools needs root and Debian's package names. The LAN tests create network namespaces.
     container:
-      image: node:20-bookworm
+      image: node:26-bookworm
       options: --init --privileged --shm-size 1g
     steps:
       - uses: actions/checkout@v4
@@ -51,7 +51,7 @@ jobs:
           fetch-depth: 0
       - name: Let Git read the checkout, which another user owns
         run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      # .ci/install-tools gets Node 22 and 24, Deno and Bun with it.
+      # .ci/install-tools gets the other versions of Node, Deno and Bun with it. .ci/run also tests on Node 20.19.
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none

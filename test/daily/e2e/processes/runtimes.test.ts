@@ -11,8 +11,10 @@ afterEachTidy();
 const CHILD = fileURLToPath(new URL('../../../support/runtime-child.mjs', import.meta.url));
 
 test.for([
+  { name: 'Node 20.19', program: findTool('node20'), args: [] },
   { name: 'Node 22', program: findTool('node22'), args: [] },
   { name: 'Node 24', program: findTool('node24'), args: [] },
+  { name: 'Node 26', program: findTool('node26'), args: [] },
   { name: 'Deno', program: findTool('deno'), args: ['run', '--allow-all', '--no-lock'] },
   { name: 'Bun', program: findTool('bun'), args: [] },
 ])(
