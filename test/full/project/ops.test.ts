@@ -84,7 +84,7 @@ describe('the image', () => {
   test('has only valid instructions, in two stages on one base image', () => {
     const known = /^(FROM|WORKDIR|COPY|RUN|ENV|USER|VOLUME|EXPOSE|HEALTHCHECK|ENTRYPOINT) /;
     expect(lines.filter((line) => !known.test(line))).toEqual([]);
-    expect(of('FROM')).toEqual(['node:22-bookworm-slim AS build', 'node:22-bookworm-slim']);
+    expect(of('FROM')).toEqual(['node:26-bookworm-slim AS build', 'node:26-bookworm-slim']);
   });
 
   test('copies only files that exist and are not ignored', () => {
