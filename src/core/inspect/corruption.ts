@@ -5,12 +5,7 @@ import type { StoredRecord } from '../../../crdts/records/record.ts';
 import { keyOfDot } from '../../../crdts/records/records.ts';
 
 export type Corruption =
-  | 'record-unreadable'
-  | 'empty-record'
-  | 'dot-twice'
-  | 'dot-unknown'
-  | 'path-unreadable'
-  | 'payload-unreadable';
+  'record-unreadable' | 'empty-record' | 'dot-twice' | 'dot-unknown' | 'path-unreadable' | 'payload-unreadable';
 
 /**
  * Returns how the record at `path` is corrupt, or null if it is intact. Index entries that refer to the record are

@@ -95,8 +95,7 @@ export type CollectionDescription = {
 
 /** A value, which is undefined for an empty field, or the reason why there is none. */
 export type Reading =
-  | { readonly value: unknown; readonly issue?: undefined }
-  | { readonly value?: undefined; readonly issue: string };
+  { readonly value: unknown; readonly issue?: undefined } | { readonly value?: undefined; readonly issue: string };
 
 /** The app's own code for one field. No function throws. */
 export interface FieldCode {

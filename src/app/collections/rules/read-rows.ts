@@ -46,8 +46,7 @@ const SCANNED_MAX = 4_000;
 
 /** Like `where` in a query, except that undefined matches only undefined. */
 export type RowFilter<F extends Fields> =
-  | { readonly [N in keyof Row<F>]?: Match<Row<F>[N]> }
-  | ((row: Row<F>) => boolean);
+  { readonly [N in keyof Row<F>]?: Match<Row<F>[N]> } | ((row: Row<F>) => boolean);
 
 /** Like a `Collection`, it leaves out orphans, what a trash hides, and an invalid row that defaults cannot repair. */
 export interface ReadRows<F extends Fields> {

@@ -49,8 +49,7 @@ interface Release {
  * - `noCover`: no later batch of the release can be the cover.
  */
 type Search =
-  | { readonly type: 'covered'; readonly verdict: Verdict }
-  | { readonly type: 'unchecked' | 'inconclusive' | 'noCover' };
+  { readonly type: 'covered'; readonly verdict: Verdict } | { readonly type: 'unchecked' | 'inconclusive' | 'noCover' };
 
 export class TakeCovers {
   readonly #parts: JudgeParts;

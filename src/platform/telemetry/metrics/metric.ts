@@ -5,8 +5,7 @@ import type { Observed } from './observed.ts';
 export type Labels = Readonly<Record<string, string>>;
 
 export type Sample =
-  | { readonly labels: Labels; readonly value: number }
-  | { readonly labels: Labels; readonly histogram: Histogram };
+  { readonly labels: Labels; readonly value: number } | { readonly labels: Labels; readonly histogram: Histogram };
 
 export interface Metric {
   readonly name: string;
