@@ -11,7 +11,8 @@ afterEachTidy();
 const CHILD = fileURLToPath(new URL('../../../support/runtime-child.mjs', import.meta.url));
 
 test.for([
-  { name: 'Node 20.19', program: findTool('node20'), args: [] },
+  // Without the flag, Node 20 has no global WebSocket for the client.
+  { name: 'Node 20.19', program: findTool('node20'), args: ['--experimental-websocket'] },
   { name: 'Node 22', program: findTool('node22'), args: [] },
   { name: 'Node 24', program: findTool('node24'), args: [] },
   { name: 'Node 26', program: findTool('node26'), args: [] },
