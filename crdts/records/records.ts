@@ -30,7 +30,7 @@ import type { Key, OrderedStore } from '../ordered/store.ts';
 import type { Timestamp } from '../causality/timestamp.ts';
 import type { Spans } from '../types/counter-undo.ts';
 
-/** A symbol, because a follower tab of any release sends an edit's other properties to the leader (src/browser/orders/intent.ts). */
+/** A symbol, because a follower tab of any release sends an edit's other properties to the leader (src/browser/forwarded-writes/intent.ts). */
 export const RUN: unique symbol = Symbol.for('hearsay.run.1');
 
 /** One operation at one path, as a CRDT type describes it. */

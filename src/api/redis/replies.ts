@@ -14,9 +14,9 @@ export type Protocol = 2 | 3;
 /**
  * An error that fails only its own command in a `MULTI`, as in Redis. The first word of the message is its kind.
  *
- * phpredis turns the kind `ERR` into `false`, which programs take for a missing key. So `ERR` is only for a mistake that Redis answers
- * with it too, and for a feature that clients probe for. The port's own kinds are `UNSUPPORTED` and `FAILED`. Clients raise an error
- * for both, and take neither as an order to retry or reconnect.
+ * phpredis turns the kind `ERR` into `false`, which programs take for a missing key. So `ERR` is only for a mistake
+ * that Redis answers with it too, and for a feature that clients probe for. The port's own kinds are `UNSUPPORTED` and
+ * `FAILED`. Clients raise an error for both, and take neither as an instruction to retry or reconnect.
  */
 export class RedisError extends Error {}
 

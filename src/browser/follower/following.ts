@@ -7,7 +7,7 @@
  *                                         └─ replies ─▶ the write resolves
  *
  * When the leader changes, the tab resends all unanswered writes and calls. No write is applied twice, because the
- * store keeps a *progress mark* for each tab: the number of its last applied write (orders.ts). If the new leader is
+ * store keeps a *progress mark* for each tab: the number of its last applied write (forwarded-writes/applier.ts). If the new leader is
  * this tab itself, the tab resends in the same way, and keeps reading from the copy until everything is answered. This
  * class is then idle until another tab leads.
  *
@@ -16,7 +16,7 @@
  * This file keeps the pending writes in order, and sends them. The other jobs have their own files:
  *
  *     overlay.ts         what reads show
- *     order-writes.ts    settles the `Write` that the app holds
+ *     awaited-writes.ts    settles the `Write` that the app holds
  *     pending-calls.ts   the unanswered calls to the leader
  *
  * Invariant: once the copy has loaded, reads show a state that was durable at some moment, plus this tab's own writes in order.
@@ -39,15 +39,15 @@ import type { ResolvedWriteOptions } from '../../api/types/hosts.ts';
 import type { WritingHost } from '../../api/store/space/store-host.ts';
 import { renamed, runsOf, type UndoLineage } from '../../api/store/space/undo-lineage.ts';
 import { batchNumberOf, isProvisional, provisionalDot } from '../../api/store/space/provisional.ts';
-import { intentOf } from '../orders/intent.ts';
-import { renaming, withKept } from '../leader/kept-orders.ts';
-import { OrderNames } from '../orders/order-names.ts';
-import { earlierOf } from '../orders/order-results.ts';
-import { LISTED_REMOVALS_MAX, shownAt, shownUnder } from '../orders/shown.ts';
+import { intentOf } from '../forwarded-writes/intent.ts';
+import { renaming, withKept } from '../leader/forward-kept.ts';
+import { ForwardedWriteNames } from '../forwarded-writes/names.ts';
+import { earlierOf } from '../forwarded-writes/results.ts';
+import { LISTED_REMOVALS_MAX, shownAt, shownUnder } from '../forwarded-writes/shown.ts';
 import type { Successor, Kept } from '../leader/own-writes.ts';
-import type { Done, FromLeader, Order, ToLeader } from '../tabs/tabs.ts';
+import type { Done, FromLeader, ForwardedWrite, ToLeader } from '../tabs/tabs.ts';
 import { positions } from '../../api/writes/positions.ts';
-import { fail, type OpenWrite, OrderWrites } from './order-writes.ts';
+import { fail, type OpenWrite, AwaitedWrites } from './awaited-writes.ts';
 import { type OverlaidWrite, Overlay, type Source } from './overlay.ts';
 import { PendingCalls } from './pending-calls.ts';
 
@@ -57,7 +57,7 @@ interface Pending extends OverlaidWrite {
   readonly write: Write;
   /** Gives the leader's answer to `write`. Called once, after the write has left `#pending`. */
   readonly onAnswer: (answer: Done) => void;
-  /** Called if the leader has stored the order's undo note. */
+  /** Called if the leader has stored the forwarded write's undo note. */
   onNoteStored?: () => void;
 }
 
@@ -75,8 +75,8 @@ export class Following implements WritingHost, Successor {
 
   /** What reads show outside a batch. It must be told of each change of `#pending`. */
   readonly #overlay: Overlay;
-  /** Creates and settles the `Write` of each order. */
-  readonly #writes = new OrderWrites((method, ...values) => this.ask(method, ...values));
+  /** Creates and settles the `Write` of each forwarded write. */
+  readonly #writes = new AwaitedWrites((method, ...values) => this.ask(method, ...values));
   /** The unanswered calls. */
   readonly #calls: PendingCalls;
 
@@ -85,29 +85,33 @@ export class Following implements WritingHost, Successor {
   /** The `Write` of the running `batch()`, which all writes inside the batch return. Null outside a batch. */
   #batch: Write | null = null;
 
-  /** The unanswered writes by the numbers of their orders, oldest first. */
+  /** The unanswered writes by their numbers, oldest first. */
   #pending = new Map<number, Pending>();
   /** The size of the paths and values in `#pending`. Above `PENDING_BYTES_MAX`, new writes throw `Overloaded`. */
   #pendingBytes = 0;
-  /** The number of each write's order. An undo note names writes, and the leader knows only their numbers. */
-  readonly #orderNumbers = new WeakMap<Write, number>();
+  /**
+   * The number under which each `Write` was forwarded. An undo note names writes, and the leader knows only their
+   * numbers.
+   */
+  readonly #writeNumbers = new WeakMap<Write, number>();
   /** The number of this tab's latest write, as a follower or as the leader. */
   #lastNumber = 0;
-  /** The pending orders that have not been sent yet. Those of one event loop turn travel in one message. */
-  #outbox: Order[] = [];
+  /** The pending forwarded writes that have not been sent yet. Those of one event loop turn travel in one message. */
+  #outbox: ForwardedWrite[] = [];
   /** The callers of `flush`, who wait until `isBusy` is false. */
   readonly #flushWaiters: (() => void)[] = [];
 
   /**
-   * True from `hold` to `release`, while this tab changes from leader to follower. No order is sent meanwhile, because the
-   * writes that the tab made as leader may have to go first.
+   * True from `hold` to `release`, while this tab changes from leader to follower. No forwarded write is sent
+   * meanwhile, because the writes that the tab made as leader may have to go first.
    */
   #isHeld = false;
   /**
-   * Set from `adopt` until the source changes. Reads still show the dots that the adopted writes had in this tab, so a new
-   * order may name those. This adds the provisional dots by which the next leader knows the same edits (kept-orders.ts).
+   * Set from `adopt` until the source changes. Reads still show the dots that the adopted writes had in this tab, so a
+   * new forwarded write may name those. This adds the provisional dots by which the next leader knows the same edits
+   * (forward-kept.ts).
    */
-  #addProvisionalDots: ((order: Order) => Order) | undefined;
+  #addProvisionalDots: ((forwarded: ForwardedWrite) => ForwardedWrite) | undefined;
   /** Set for good by `end`. All later writes and calls fail with it. */
   #endError: HearsayError | undefined;
 
@@ -143,10 +147,10 @@ export class Following implements WritingHost, Successor {
   changed(source: Source = this.#overlay.source): void {
     this.#addProvisionalDots = undefined;
     this.#overlay.setSource(source);
-    // The overlay leaves out an order as soon as the mirror has the order's result. Live values must learn that now, because
-    // the answer may take until the next leader.
+    // The overlay leaves out a forwarded write as soon as the mirror has the write's result. Live values must learn
+    // that now, because the answer may take until the next leader.
     for (const pending of this.#pending.values()) {
-      const { number } = pending.order;
+      const { number } = pending.forwarded;
       if (number > this.#overlay.mark) break;
       const isRejected = this.#overlay.results?.of(number)?.error !== undefined;
       this.#reportIfWithdrawn(pending, isRejected);
@@ -157,8 +161,8 @@ export class Following implements WritingHost, Successor {
    * Call when a write leaves the overlay. If the leader has rejected it, or has found that its operation id is a repeat, no
    * record of the mirror changes. Live values would then go on showing the write, so they are told to read its records again.
    */
-  #reportIfWithdrawn({ order, edits }: Pending, isRejected: boolean): void {
-    if (isRejected || order.operationId) this.#context.observer?.withdrawn?.(edits);
+  #reportIfWithdrawn({ forwarded, edits }: Pending, isRejected: boolean): void {
+    if (isRejected || forwarded.operationId) this.#context.observer?.withdrawn?.(edits);
   }
 
   entries(path: Path): readonly Entry[] {
@@ -200,16 +204,16 @@ export class Following implements WritingHost, Successor {
   // ---------------------------------------------------------------- writing
 
   write(edits: readonly Edit[], writeOptions: ResolvedWriteOptions = this.#writeOptions): Write {
-    if (this.#batch === null) return this.#placeOrder(edits, edits.map(intentOf), writeOptions);
+    if (this.#batch === null) return this.#forward(edits, edits.map(intentOf), writeOptions);
     this.#drafting.add(edits);
     return this.#batch;
   }
 
   removeUnder(prefix: Path, writeOptions: ResolvedWriteOptions = this.#writeOptions): Write {
     const edits = this.#context.skipped.removalsUnder(this, prefix);
-    // The order of a large removal names only the prefix. Inside a batch, every removal must list its records.
+    // A large removal is forwarded with only its prefix. Inside a batch, every removal must list its records.
     const isListed = this.#batch !== null || edits.length <= LISTED_REMOVALS_MAX;
-    return isListed ? this.write(edits, writeOptions) : this.#placeOrder(edits, { removeUnder: prefix }, writeOptions);
+    return isListed ? this.write(edits, writeOptions) : this.#forward(edits, { removeUnder: prefix }, writeOptions);
   }
 
   batch(compose: () => unknown, writeOptions: ResolvedWriteOptions = this.#writeOptions): Write {
@@ -218,13 +222,13 @@ export class Following implements WritingHost, Successor {
       this.#drafting.compose(compose);
       return this.#batch;
     }
-    // The writes inside `compose` return the batch's `Write`, so that must exist before the batch has an order.
+    // The writes inside `compose` return the batch's `Write`, so that must exist before the batch is forwarded.
     const opened = this.#writes.open();
     this.#batch = opened.write;
     try {
       const edits = this.#drafting.compose(compose);
       this.#batch = null;
-      return this.#placeOrder(edits, edits.map(intentOf), writeOptions, opened);
+      return this.#forward(edits, edits.map(intentOf), writeOptions, opened);
     } catch (error) {
       this.#context.skipped.clear();
       // The app may be awaiting a write from inside the batch.
@@ -237,12 +241,12 @@ export class Following implements WritingHost, Successor {
   }
 
   /**
-   * Makes a write pending, shows it to reads, and queues its order for the leader. `what` is the form of `edits` that can be
+   * Makes a write pending, shows it to reads, and queues it for the leader. `what` is the form of `edits` that can be
    * sent. A batch passes the `Write` that it has `opened`. If this throws, the write has no effect.
    */
-  #placeOrder(
+  #forward(
     edits: readonly Edit[],
-    what: Order['what'],
+    what: ForwardedWrite['what'],
     writeOptions: ResolvedWriteOptions,
     opened?: OpenWrite,
   ): Write {
@@ -262,20 +266,20 @@ export class Following implements WritingHost, Successor {
     const shown = engine && ('removeUnder' in what ? shownUnder(engine, what.removeUnder) : shownAt(engine, edits));
     const number = this.nextNumber();
     const oldest = this.#pending.keys().next().value ?? number;
-    // `shown` includes the orders that were answered, and those that the mirror has before their answer.
+    // `shown` includes the forwarded writes that were answered, and those that the mirror has before their answer.
     const since = Math.max(oldest, this.#overlay.mark + 1);
-    const plain: Order = { number, what, w, timeoutMs, operationId, reliesOn, oldest, shown, since };
-    const order = this.#addProvisionalDots?.(plain) ?? plain;
-    const write = this.#addPending(order, visibleEdits, signal, undefined, opened);
+    const plain: ForwardedWrite = { number, what, w, timeoutMs, operationId, reliesOn, oldest, shown, since };
+    const forwarded = this.#addProvisionalDots?.(plain) ?? plain;
+    const write = this.#addPending(forwarded, visibleEdits, signal, undefined, opened);
     this.#overlay.add(visibleEdits, number);
     if (this.#outbox.length === 0) soon(() => this.sendOutbox());
-    this.#outbox.push(order);
+    this.#outbox.push(forwarded);
     return write;
   }
 
   #hasPendingOperation(operationId: string | undefined): boolean {
     if (operationId === undefined) return false;
-    for (const { order } of this.#pending.values()) if (order.operationId === operationId) return true;
+    for (const { forwarded } of this.#pending.values()) if (forwarded.operationId === operationId) return true;
     return false;
   }
 
@@ -286,62 +290,63 @@ export class Following implements WritingHost, Successor {
   };
 
   /**
-   * Adds an order to `#pending`, and returns the `Write` that settles with the leader's answer. `former` is the `Write` that
-   * the app got for the same order while this tab was the leader.
+   * Adds a forwarded write to `#pending`, and returns the `Write` that settles with the leader's answer. `former` is
+   * the `Write` that the app got for it while this tab was the leader.
    */
   #addPending(
-    order: Order,
+    forwarded: ForwardedWrite,
     edits: readonly Edit[],
     signal: AbortSignal | undefined,
     former: Write | undefined,
     opened: OpenWrite = this.#writes.open(),
   ): Write {
     const { write } = opened;
-    const { number, what } = order;
+    const { number, what } = forwarded;
     const formerDots = former?.dots ?? [];
     const formerEarlier = former && earlierOf([former]);
     const dotsInMirror = (): readonly Dot[] | undefined => this.#overlay.dotsOf(number, formerDots);
-    const names = new OrderNames(this.#tab, number, edits.length, {
+    const names = new ForwardedWriteNames(this.#tab, number, edits.length, {
       dots: dotsInMirror,
       time: () => this.#overlay.results?.of(number)?.time,
     });
     write.names = names;
     const bytes = sizeOf(what);
     this.#pendingBytes += bytes;
-    const settle = this.#writes.awaitAnswer(opened, { order, signal, names, dotsInMirror, formerEarlier });
+    const settle = this.#writes.awaitAnswer(opened, { forwarded, signal, names, dotsInMirror, formerEarlier });
     const onAnswer = (answer: Done): void => {
       this.#pendingBytes -= bytes;
       settle(answer);
     };
-    this.#pending.set(number, { write, order, edits, formerDots, onAnswer });
-    this.#orderNumbers.set(write, number);
+    this.#pending.set(number, { write, forwarded, edits, formerDots, onAnswer });
+    this.#writeNumbers.set(write, number);
     return write;
   }
 
   /**
-   * Adds the note of an undo to the order of the undo's write, which is still in the outbox. `stored` is called if the leader
-   * stores the note. Does nothing if the write is not pending here, as for a write that this tab makes as leader.
+   * Adds the lineage of an undo to the undo's forwarded write, which is still in the outbox. `stored` is called if the
+   * leader stores the note. Does nothing if the write is not pending here, as for a write that this tab makes as
+   * leader.
    */
   attachUndoNote(note: UndoLineage<Write>, stored: () => void): void {
-    const pendingOf = (write: Write): Pending | undefined => this.#pending.get(this.#orderNumbers.get(write) ?? 0);
+    const pendingOf = (write: Write): Pending | undefined => this.#pending.get(this.#writeNumbers.get(write) ?? 0);
     const pending = pendingOf(note.runs);
     if (pending === undefined) return;
-    // A pending write may have no dots yet, so the note names it by the number of its order.
-    pending.order.note = renamed(note, (write) => pendingOf(write)?.order.number ?? runsOf(write));
+    // A pending write may have no dots yet, so the note names it by its number.
+    pending.forwarded.note = renamed(note, (write) => pendingOf(write)?.forwarded.number ?? runsOf(write));
     pending.onNoteStored = stored;
   }
 
   /** Sends the writes of this event loop turn without waiting for the turn to end. */
   sendOutbox(): void {
     if (this.#isHeld) return;
-    const orders = this.#outbox;
+    const forwardedWrites = this.#outbox;
     this.#outbox = [];
-    if (orders.length > 0) this.#send({ tab: this.#tab, type: 'orders', orders });
+    if (forwardedWrites.length > 0) this.#send({ tab: this.#tab, type: 'orders', orders: forwardedWrites });
   }
 
   /** The unanswered writes, oldest first. */
-  get orders(): Order[] {
-    return Array.from(this.#pending.values(), ({ order }) => order);
+  get forwardedWrites(): ForwardedWrite[] {
+    return Array.from(this.#pending.values(), ({ forwarded }) => forwarded);
   }
 
   /** True while a write is unanswered, or while writes from this tab's time as leader may still be adopted. */
@@ -371,17 +376,17 @@ export class Following implements WritingHost, Successor {
     this.#pending = new Map();
     this.#overlay.discard();
     const replacements = new Map<Kept, Write>();
-    const laterOrders = Array.from(later.values(), ({ order }) => order);
-    for (const [index, order] of withKept(this.#tab, kept, laterOrders).entries()) {
+    const laterForwarded = Array.from(later.values(), ({ forwarded }) => forwarded);
+    for (const [index, forwarded] of withKept(this.#tab, kept, laterForwarded).entries()) {
       const keptWrite = kept[index];
       if (keptWrite === undefined) {
-        // This is a later write. `withKept` has adapted its order to the kept writes before it.
-        this.#pending.set(order.number, { ...(later.get(order.number) as Pending), order });
+        // This is a later write. `withKept` has adapted it to the kept writes before it.
+        this.#pending.set(forwarded.number, { ...(later.get(forwarded.number) as Pending), forwarded });
         continue;
       }
       const { what, writeOptions, shown, write: former } = keptWrite;
       const edits = 'removeUnder' in what ? (shown?.paths ?? []).map(removalOf) : what;
-      const write = this.#addPending(order, edits, writeOptions.signal, former);
+      const write = this.#addPending(forwarded, edits, writeOptions.signal, former);
       // The app still holds the former `Write`, which must tell under which dots reads show it from now on.
       if (former !== undefined) former.names = write.names;
       replacements.set(keptWrite, write);
@@ -411,17 +416,17 @@ export class Following implements WritingHost, Successor {
     return this.#calls.ask(method, values);
   }
 
-  /** Handles the leader's answers to this tab's orders and calls. Ignores all other messages. */
+  /** Handles the leader's answers to this tab's forwarded writes and calls. Ignores all other messages. */
   received(message: FromLeader): void {
     if (message.type === 'done' && message.tab === this.#tab) {
-      for (const answer of message.done) this.#finishOrder(answer);
+      for (const answer of message.done) this.#finishWrite(answer);
     }
     if (message.type === 'answer' && message.tab === this.#tab) this.#calls.finish(message);
   }
 
-  #finishOrder(answer: Done): void {
+  #finishWrite(answer: Done): void {
     const pending = this.#pending.get(answer.number);
-    // An order that was sent twice can be answered twice.
+    // A forwarded write that was sent twice can be answered twice.
     if (pending === undefined) return;
     this.#pending.delete(answer.number);
     this.#overlay.discard();
@@ -440,10 +445,10 @@ export class Following implements WritingHost, Successor {
   /** Resends everything unanswered, after the leader has changed. During a `hold`, it leaves that to `release`. */
   repeat(): void {
     if (this.#isHeld) return;
-    // The orders in the outbox are pending too, so they go with the others.
+    // The forwarded writes in the outbox are pending too, so they go with the others.
     this.#outbox = [];
-    const { orders } = this;
-    if (orders.length > 0) this.#send({ tab: this.#tab, type: 'orders', orders });
+    const { forwardedWrites } = this;
+    if (forwardedWrites.length > 0) this.#send({ tab: this.#tab, type: 'orders', orders: forwardedWrites });
     this.#calls.repeat();
   }
 
@@ -451,14 +456,14 @@ export class Following implements WritingHost, Successor {
   end(error: HearsayError): void {
     this.#endError = error;
     this.#isHeld = false;
-    for (const number of this.#pending.keys()) this.#finishOrder({ number, error });
+    for (const number of this.#pending.keys()) this.#finishWrite({ number, error });
     this.#calls.rejectAll(error);
     this.#wakeFlushWaitersIfIdle();
   }
 }
 
-/** Returns the size of an order's paths and values. */
-function sizeOf(what: Order['what']): number {
+/** Returns the size of a forwarded write's paths and values. */
+function sizeOf(what: ForwardedWrite['what']): number {
   if ('removeUnder' in what) return what.removeUnder.length;
   return what.reduce(
     (sum, intent) => sum + intent.path.length + ('body' in intent ? (intent.body?.length ?? 0) : 0),

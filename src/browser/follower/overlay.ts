@@ -5,8 +5,9 @@
  *     former store   the store that this tab had as leader, until the mirror has loaded
  *     mirror         the copy of what the leader has made durable (mirror.ts)
  *
- * The mirror can have a write before the leader's answer arrives. This file therefore also reads the tab's progress mark and
- * the results of its orders from the mirror. following.ts owns the pending writes, and reports when they or the source change.
+ * The mirror can have a write before the leader's answer arrives. This file therefore also reads the tab's progress
+ * mark and the results of its forwarded writes from the mirror. following.ts owns the pending writes, and reports when
+ * they or the source change.
  *
  * Invariant: reads show each pending write at most once, either from the source or from the overlay.
  */
@@ -17,11 +18,11 @@ import type { Path } from '../../../crdts/encoding/path.ts';
 import type { Entry } from '../../../crdts/records/record.ts';
 import { Draft, type DraftBase } from '../../api/writes/draft.ts';
 import { isProvisional, provisionalDot } from '../../api/store/space/provisional.ts';
-import { editOf, withReplaced } from '../orders/intent.ts';
-import { dotsOfRuns, OrderResults } from '../orders/order-results.ts';
-import { ShownValues } from '../orders/shown.ts';
+import { editOf, withReplaced } from '../forwarded-writes/intent.ts';
+import { dotsOfRuns, ForwardedWriteResults } from '../forwarded-writes/results.ts';
+import { ShownValues } from '../forwarded-writes/shown.ts';
 import type { Marks } from '../../platform/storage/indexeddb/rolling-log.ts';
-import type { Order } from '../tabs/tabs.ts';
+import type { ForwardedWrite } from '../tabs/tabs.ts';
 
 /** The overlay holds any number of writes, so the limits of one batch do not apply to it. */
 const WITHOUT_LIMITS = { operations: Number.POSITIVE_INFINITY, bytes: Number.POSITIVE_INFINITY };
@@ -43,7 +44,7 @@ export const NOTHING: Source = { entries: () => [], scan: () => [] };
 /** What the overlay needs to know of a pending write. */
 export interface OverlaidWrite {
   /** What is sent to the leader, and sent again to each later leader. */
-  readonly order: Order;
+  readonly forwarded: ForwardedWrite;
   /** What reads show of the write until the mirror has it. Empty if an earlier pending write has the same operation id. */
   readonly edits: readonly Edit[];
   /** The dots that the write had while this tab was the leader. Empty for a write that it made as a follower. */
@@ -65,8 +66,11 @@ export class Overlay {
   #source: Source = NOTHING;
   /** The source with the pending writes applied on top. Null when it is outdated, until the next read rebuilds it. */
   #draft: Draft | null = null;
-  /** The results of this tab's orders in the mirror. Undefined after each change of the source, until they are needed. */
-  #loadedResults: OrderResults | undefined;
+  /**
+   * The results of this tab's forwarded writes in the mirror. Undefined after each change of the source, until they are
+   * needed.
+   */
+  #loadedResults: ForwardedWriteResults | undefined;
 
   constructor(parts: OverlayParts) {
     this.#parts = parts;
@@ -80,7 +84,7 @@ export class Overlay {
     return this.#draft;
   }
 
-  /** Shows the edits of a new pending write, whose order has this `number`. */
+  /** Shows the edits of a new pending write, which is forwarded under this `number`. */
   add(edits: readonly Edit[], number: number): void {
     // An outdated draft gets the write when it is rebuilt.
     this.#draft?.add(edits, provisionalDot(this.#parts.tab, number));
@@ -96,7 +100,7 @@ export class Overlay {
     const overlay = new Draft(this.#base, WITHOUT_LIMITS);
     for (const pending of this.#parts.pending()) {
       if (this.#isInSource(pending)) continue;
-      overlay.add(this.#editsAsInLeader(pending), provisionalDot(this.#parts.tab, pending.order.number));
+      overlay.add(this.#editsAsInLeader(pending), provisionalDot(this.#parts.tab, pending.forwarded.number));
     }
     return overlay;
   }
@@ -113,18 +117,18 @@ export class Overlay {
   }
 
   /** Returns true if the source already reflects the write. The overlay would then apply an addition a second time. */
-  #isInSource({ order, formerDots }: OverlaidWrite): boolean {
+  #isInSource({ forwarded, formerDots }: OverlaidWrite): boolean {
     const isMirror = this.#source.engine !== undefined;
     // The store that this tab had as leader shows the writes that got dots there, even those that never became durable.
-    return isMirror ? order.number <= this.mark : formerDots.length > 0;
+    return isMirror ? forwarded.number <= this.mark : formerDots.length > 0;
   }
 
   /**
    * Returns a write's edits as the leader will apply them. Another tab's value may have reached the mirror since the write was
    * made. The leader will keep that value (shown.ts), so the overlay must keep it too.
    */
-  #editsAsInLeader({ order, edits }: OverlaidWrite): readonly Edit[] {
-    const { what, shown, since = 0 } = order;
+  #editsAsInLeader({ forwarded, edits }: OverlaidWrite): readonly Edit[] {
+    const { what, shown, since = 0 } = forwarded;
     const results = this.results;
     if (shown === undefined || results === undefined) return edits;
     const values = new ShownValues(shown, since, results, this.#source.engine as Engine);
@@ -149,19 +153,19 @@ export class Overlay {
     this.discard();
   }
 
-  /** The number of this tab's last order that the mirror includes. It is 0 without a mirror. */
+  /** The number of this tab's last forwarded write that the mirror includes. It is 0 without a mirror. */
   get mark(): number {
     return this.#source.marks?.get(this.#parts.tab) ?? 0;
   }
 
-  /** The results of this tab's orders that the mirror includes. Undefined without a mirror. */
-  get results(): OrderResults | undefined {
+  /** The results of this tab's forwarded writes that the mirror includes. Undefined without a mirror. */
+  get results(): ForwardedWriteResults | undefined {
     const { engine } = this.#source;
-    this.#loadedResults ??= engine && new OrderResults(engine.store, this.#parts.tab, () => this.mark);
+    this.#loadedResults ??= engine && new ForwardedWriteResults(engine.store, this.#parts.tab, () => this.mark);
     return this.#loadedResults;
   }
 
-  /** Returns an order's dots if the mirror has them. */
+  /** Returns a forwarded write's dots if the mirror has them. */
   dotsOf(number: number, formerDots: readonly Dot[]): readonly Dot[] | undefined {
     if (number > this.mark) return undefined;
     const runs = this.results?.of(number)?.runs;

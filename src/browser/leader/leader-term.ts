@@ -197,8 +197,8 @@ export async function openTerm(parts: TermParts): Promise<Term> {
     fetchSpaceSharesBack: () => parts.spaces()?.fetchSharesBack(home),
     countSpaces: () => parts.spaces()?.countUnsent(home),
   }));
-  // This tab applies its own pending orders like those of any other tab. They must be queued in the turn in which it
-  // begins to listen, or a later order could overtake them.
+  // This tab applies its own pending forwarded writes like those of any other tab. They must be queued in the turn in
+  // which it begins to listen, or a later write could overtake them.
   following.repeat();
   const takeOver = async (switchOver: () => void): Promise<void> => {
     try {
@@ -206,8 +206,8 @@ export async function openTerm(parts: TermParts): Promise<Term> {
       if (isHoldingLater && interests !== undefined) await store.hold(interests);
       do {
         while (following.isBusy) await Promise.race([following.flush(), taken]);
-        // Another tab may have taken the store and applied those orders. They would then be missing from the store
-        // opened here.
+        // Another tab may have taken the store and applied those forwarded writes. They would then be missing from the
+        // store opened here.
         await unlessStalled(storage.stall, leading.contest());
       } while (following.isBusy);
       // The store failed here or in the former leader, whose report may only just have arrived.

@@ -1,6 +1,6 @@
 /**
  * The leader tab. It has the store open, reports its status and commits to the other tabs, and answers their requests.
- * Their writes are applied by orders.ts.
+ * Their writes are applied by forwarded-writes/applier.ts.
  */
 import type { HearsayError } from '../../../crdts/errors/error.ts';
 import { soon } from '../../platform/system/timers.ts';
@@ -16,7 +16,7 @@ import type { LeafMemory } from '../../api/store/space/readiness.ts';
 import type { StoreHost } from '../../api/store/space/store-host.ts';
 import type { UndoLineage } from '../../api/store/space/undo-lineage.ts';
 import type { StoreStatus } from '../../api/types/status.ts';
-import { Orders } from '../orders/orders.ts';
+import { ForwardedWriteApplier } from '../forwarded-writes/applier.ts';
 import type { OwnWrites } from './own-writes.ts';
 import { rescued } from '../storage/rescue.ts';
 import {
@@ -25,7 +25,7 @@ import {
   type FromLeader,
   isOfRole,
   leaderChannel,
-  type Order,
+  type ForwardedWrite,
   type Question,
   serializeError,
   type TabVersion,
@@ -99,9 +99,9 @@ export class Leading {
   #isTaken = false;
   #hasEnded = false;
   readonly #answers: { readonly [method: string]: (...values: never[]) => unknown };
-  readonly #orders: Orders;
+  readonly #applier: ForwardedWriteApplier;
   #last: number;
-  /** Orders were applied since the status was last sent. */
+  /** Forwarded writes were applied since the status was last sent. */
   #isStatusStale = false;
   #awaitsBatchClose = false;
   /** The store's `sync` when this tab last looked, and how often it has changed. */
@@ -112,10 +112,10 @@ export class Leading {
   constructor(parts: LeadingParts) {
     this.#parts = parts;
     const { storage } = parts;
-    this.#orders = new Orders(parts.host, parts.node, storage.marks);
+    this.#applier = new ForwardedWriteApplier(parts.host, parts.node, storage.marks);
     storage.committing = (marks) => {
       const number = parts.own.committing(storage.last + 1);
-      if (number !== undefined) this.#orders.mark(parts.tab, number);
+      if (number !== undefined) this.#applier.mark(parts.tab, number);
       const { disconnectedMs = marks.get(LAST_CONNECTED) } = parts.node.delivery;
       marks.set(LAST_CONNECTED, parts.node.hasMember ? Date.now() : disconnectedMs);
     };
@@ -139,7 +139,7 @@ export class Leading {
       return answer;
     };
     this.#answers = {
-      ...answersOf(parts, this.#orders),
+      ...answersOf(parts, this.#applier),
       give: mergeOptions,
       renewToken,
       destroy: this.destroy,
@@ -239,14 +239,14 @@ export class Leading {
       case 'orders':
       case 'write':
         this.#isStatusStale = true;
-        for (const order of message.orders) void this.#carryOut(tab, order);
+        for (const forwarded of message.orders) void this.#carryOut(tab, forwarded);
         return;
       case 'ask':
       case 'call':
         return void this.#answer(tab, message.question);
       case 'bye':
         this.#forget(tab);
-        if (message.keepsMark !== true) this.#orders.forget(tab);
+        if (message.keepsMark !== true) this.#applier.forget(tab);
     }
   }
 
@@ -276,13 +276,13 @@ export class Leading {
     this.#forget(this.#parts.tab);
   }
 
-  async #carryOut(tab: string, order: Order): Promise<void> {
-    const { number } = order;
+  async #carryOut(tab: string, forwarded: ForwardedWrite): Promise<void> {
+    const { number } = forwarded;
     let done: Done;
     try {
-      done = await this.#orders.carryOut(tab, order);
+      done = await this.#applier.carryOut(tab, forwarded);
     } catch (error) {
-      // The tab will resend the order to the next leader.
+      // The tab will resend the forwarded write to the next leader.
       if (isOfRole(error)) return;
       done = { number, error: serializeError(error) };
     }
@@ -296,7 +296,7 @@ export class Leading {
     const { name, storage, store } = this.#parts;
     const copies = rescued(name, storage.storeId, this.#parts.tab);
     if (copies.length === 0) return;
-    for (const { tab, orders } of copies) for (const order of orders) this.#orders.recover(tab, order);
+    for (const { tab, writes } of copies) for (const forwarded of writes) this.#applier.recover(tab, forwarded);
     const removed = store.flush().then(() => copies.forEach(({ remove }) => remove()));
     await unlessStalled(storage.stall, removed);
   }
@@ -373,7 +373,7 @@ export class Leading {
 
   /** Removes this tab's progress mark. The tab is closing and has no writes left that could be applied twice. */
   forgetOwn(): void {
-    this.#orders.forget(this.#parts.tab);
+    this.#applier.forget(this.#parts.tab);
   }
 
   /**
@@ -400,7 +400,7 @@ export const setPaused = (store: LedStore, isPaused: boolean): Promise<true> =>
 /** The methods that other tabs may call, by name. */
 function answersOf(
   { store, host }: LeadingParts,
-  orders: Orders,
+  applier: ForwardedWriteApplier,
 ): {
   readonly [method: string]: (...values: never[]) => unknown;
 } {
@@ -426,7 +426,7 @@ function answersOf(
     sessionToken: async () => (await store.session()).token(),
     catchUp: async (token: string | undefined, options: SyncedOptions) =>
       void (await store.session({ ...options, token })),
-    replicate: orders.replicate.bind(orders),
+    replicate: applier.replicate.bind(applier),
     inspect: async (method: string, ...values: unknown[]) => {
       const answer = (store.inspect() as unknown as Record<string, (...given: unknown[]) => unknown>)[method]?.(
         ...values,

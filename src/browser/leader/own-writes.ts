@@ -3,7 +3,7 @@
  * store before they are durable. So each write is numbered and kept until it is durable. If the store is taken before
  * then, the write is sent to the next leader, and the caller notices nothing.
  *
- *     write ─▶ the local store ─▶ durable, and its number recorded as applied (orders.ts) ─▶ no longer kept
+ *     write ─▶ the local store ─▶ durable, and its number recorded as applied (forwarded-writes/applier.ts) ─▶ no longer kept
  *                    └─ the store is taken ─▶ sent to the next leader under the same number (following.ts)
  *
  * Invariant: no write is rejected because the leader changed, and none is applied twice.
@@ -18,7 +18,7 @@ import { Commit } from '../../runtime/node/group-commit.ts';
 import { type Receipt, Write } from '../../runtime/node/write.ts';
 import type { ResolvedWriteOptions } from '../../api/types/hosts.ts';
 import type { WritingHost } from '../../api/store/space/store-host.ts';
-import { LISTED_REMOVALS_MAX, shownAt, shownUnder } from '../orders/shown.ts';
+import { LISTED_REMOVALS_MAX, shownAt, shownUnder } from '../forwarded-writes/shown.ts';
 import { isOfRole, type Shown } from '../tabs/tabs.ts';
 import { Skipped } from '../../api/store/space/relied-on.ts';
 import { positions } from '../../api/writes/positions.ts';

@@ -11,14 +11,14 @@ import type { StoreStatus } from '../../api/types/status.ts';
 import { LEAF_SPACE_KEY, UNSYNCED_KEY } from '../../core/cluster/identity.ts';
 import { storeClosed } from '../../platform/storage/refusals.ts';
 import type { Mirror } from '../follower/mirror.ts';
-import type { Order } from '../tabs/tabs.ts';
+import type { ForwardedWrite } from '../tabs/tabs.ts';
 import type { Termination } from '../tabs/termination.ts';
 
 export interface TabStatusParts {
   /** Returns the store if it is open in this tab. */
   readonly store: () => Pick<Store, 'status'> | null;
   /** Returns this tab's writes that the leader has not answered. */
-  readonly orders: () => readonly Order[];
+  readonly forwardedWrites: () => readonly ForwardedWrite[];
   /** Returns true once this tab has no work left and is closing. */
   readonly isOver: () => boolean;
   readonly isDestroyed: () => boolean;
@@ -112,7 +112,7 @@ export class TabStatus {
   }
 
   #asFollower(): StoreStatus {
-    const { orders, isOver, termination } = this.#parts;
+    const { forwardedWrites, isOver, termination } = this.#parts;
     const error = termination.failure;
     if (this.#reported === undefined) throw error ?? storeClosed();
     // A tab that has ended hears no more from the leader.
@@ -123,7 +123,7 @@ export class TabStatus {
     const state = isOver() ? 'closed' : error === undefined ? 'open' : 'failed';
     const { leaf, sync, device, local } = reported;
     // The leader does not count what has not reached it.
-    const count = orders().filter(({ number }) => number > this.#applied).length;
+    const count = forwardedWrites().filter(({ number }) => number > this.#applied).length;
     if (leaf === undefined || count === 0) return { ...reported, state, failure };
     const unsent = { ...leaf, onlyHere: leaf.onlyHere + count, savedOn: 0 };
     const all = device && { device: { ...device, isSaved: false, unsent: device.unsent + count } };

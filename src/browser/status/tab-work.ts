@@ -25,7 +25,7 @@ const PROBE_MS = 10_000;
 /** One space as this tab has it. See `TabCoordinator`. */
 export interface SpaceWork {
   readonly unwritten: Unwritten;
-  readonly hasOrders: boolean;
+  readonly hasForwardedWrites: boolean;
   readonly hasPending: boolean;
   flush(): Promise<void>;
   limit(wait: Promise<void>): Promise<void>;
@@ -204,8 +204,8 @@ export class TabWork {
     const busy: string[] = [];
     for (const [name, work] of this.#spaces()) {
       if (mustWrite) work.unwritten.write();
-      if (work.hasOrders) void this.#updateOnceDurable(work);
-      if (work.hasOrders || work.unwritten.count > 0) busy.push(name);
+      if (work.hasForwardedWrites) void this.#updateOnceDurable(work);
+      if (work.hasForwardedWrites || work.unwritten.count > 0) busy.push(name);
     }
     this.#send({ ...fields, busy });
   }

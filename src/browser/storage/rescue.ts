@@ -13,7 +13,7 @@
  * - The page is gone. The leader tab, now or at the next visit, applies the copy and removes it.
  *
  * Invariant: no write is applied twice. A copy holds the numbered writes of one tab, and the store records the number
- * of each tab's last applied write (orders.ts).
+ * of each tab's last applied write (forwarded-writes/applier.ts).
  *
  * Known limit: `localStorage` holds about 5 MB per site. If the writes do not all fit, the oldest are copied and the
  * rest are left out. The browser then asks the user before it leaves the page.
@@ -21,23 +21,23 @@
 import { fromByteString, toByteString } from '../../../crdts/encoding/bytes.ts';
 import type { StoreId } from '../../platform/storage/indexeddb/indexeddb-frames.ts';
 import { soon } from '../../platform/system/timers.ts';
-import type { Order } from '../tabs/tabs.ts';
+import type { ForwardedWrite } from '../tabs/tabs.ts';
 
 export interface Rescued {
   readonly tab: string;
-  readonly orders: readonly Order[];
-  /** Call this once the orders are durable. */
+  readonly writes: readonly ForwardedWrite[];
+  /** Call this once the forwarded writes are durable. */
   readonly remove: () => void;
 }
 
-type SavedOrders = [[storeId: StoreId, tab: string], ...Order[]];
+type SavedWrites = [[storeId: StoreId, tab: string], ...ForwardedWrite[]];
 
 export interface RescueParts {
   readonly name: string;
   readonly tab: string;
   readonly storeId: () => StoreId | undefined;
   /** This tab's writes that are not known to be durable, oldest first. */
-  readonly pending: () => readonly Order[];
+  readonly pending: () => readonly ForwardedWrite[];
   /** Settles when no writes are pending. */
   readonly flush: () => Promise<void>;
 }
@@ -104,26 +104,26 @@ export class Rescue {
   #copy(): number {
     const { tab, storeId, pending, flush } = this.#parts;
     this.#remove();
-    const orders = pending();
-    if (orders.length === 0) return 0;
+    const writes = pending();
+    if (writes.length === 0) return 0;
     const count = ++this.#copyCount;
     const lines = [JSON.stringify([storeId(), tab])];
     let length = 0;
     // Omit `w`: no caller will be left to wait for replication.
-    for (const { w: _w, timeoutMs: _timeoutMs, reliesOn: _reliesOn, ...order } of orders) {
-      const line = JSON.stringify(order, toJson);
+    for (const { w: _w, timeoutMs: _timeoutMs, reliesOn: _reliesOn, ...forwarded } of writes) {
+      const line = JSON.stringify(forwarded, toJson);
       if ((length += line.length) > SAVED_LENGTH_MAX) break;
       lines.push(line);
     }
     while (lines.length > 1 && !put(this.#key, `[${lines.join()}]`)) lines.length = (lines.length + 1) >> 1;
-    if (lines.length <= orders.length)
+    if (lines.length <= writes.length)
       console.warn('Cannot copy some writes to localStorage: they are lost if this page closes now.');
     // A write that was rejected must not be applied later, unless it failed because the page was left.
     flush().then(
       () => count === this.#copyCount && this.#remove(),
       () => count === this.#copyCount && !this.#isGone && this.#remove(),
     );
-    return orders.length - (lines.length - 1);
+    return writes.length - (lines.length - 1);
   }
 
   #remove(): void {
@@ -145,9 +145,9 @@ export function rescued(name: string, storeId: StoreId | undefined, ownTab: stri
   return storedKeys().flatMap((key) => {
     if (!key.startsWith(prefix) || key.startsWith(prefix + ownTab)) return [];
     try {
-      const [[of, tab], ...orders] = JSON.parse(localStorage.getItem(key) ?? '', fromJson) as SavedOrders;
-      if (of === storeId && orders.every(({ number }) => Number.isSafeInteger(number)))
-        return { tab, orders, remove: () => remove(key) };
+      const [[of, tab], ...writes] = JSON.parse(localStorage.getItem(key) ?? '', fromJson) as SavedWrites;
+      if (of === storeId && writes.every(({ number }) => Number.isSafeInteger(number)))
+        return { tab, writes, remove: () => remove(key) };
     } catch {
       // Corrupt, or its tab has just removed it.
     }

@@ -60,8 +60,8 @@ export async function readStored(name: string): Promise<Stored> {
     written = (isLost ? 0 : new UnsentWrites(engine, () => false).count) + new PendingRemovals(engine).size;
     other = isLost ? [...withheldIn(engine.store)].length : withheldCountIn(engine.store);
     other += refusedCountIn(engine.store);
-    for (const { tab, orders } of rescued(name, storeId, NO_TAB))
-      other += orders.filter(({ number }) => number > (marks.get(tab) ?? 0)).length;
+    for (const { tab, writes } of rescued(name, storeId, NO_TAB))
+      other += writes.filter(({ number }) => number > (marks.get(tab) ?? 0)).length;
   } catch (error) {
     if (!isCleared(error)) other++;
     user ??= ownerOf(name);

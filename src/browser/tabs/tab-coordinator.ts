@@ -26,7 +26,7 @@ import { type OpenStore, openTerm, type TabConfig, type Term } from '../leader/l
 import type { LedStore } from '../leader/leading.ts';
 import { storeClosed } from '../../platform/storage/refusals.ts';
 import { MovingHost } from '../store/moving-host.ts';
-import { withKept } from '../leader/kept-orders.ts';
+import { withKept } from '../leader/forward-kept.ts';
 import { watchPageLifecycle } from './page-lifecycle.ts';
 import { Rescue } from '../storage/rescue.ts';
 import type * as Seal from '../sign-in/seal.ts';
@@ -146,7 +146,7 @@ export class TabCoordinator {
         // A message reaches the leader sooner, if the browser still delivers it.
         this.#following.sendOutbox();
         return this.failure === undefined
-          ? withKept(this.#tab, this.#location.own?.kept ?? [], this.#following.orders)
+          ? withKept(this.#tab, this.#location.own?.kept ?? [], this.#following.forwardedWrites)
           : [];
       },
       flush: () => this.flush(),
@@ -191,7 +191,7 @@ export class TabCoordinator {
     });
     this.#status = new TabStatus({
       store: () => this.store,
-      orders: () => this.#following.orders,
+      forwardedWrites: () => this.#following.forwardedWrites,
       isOver: () => this.#isOver,
       isDestroyed,
       termination: this.#termination,
@@ -291,13 +291,16 @@ export class TabCoordinator {
   }
 
   /** True while the leader has not answered a write of this tab. */
-  get hasOrders(): boolean {
-    return this.failure === undefined && this.#following.orders.length > 0;
+  get hasForwardedWrites(): boolean {
+    return this.failure === undefined && this.#following.forwardedWrites.length > 0;
   }
 
   /** True while a write of this tab may be only in memory. */
   get hasPending(): boolean {
-    return this.hasOrders || (this.failure === undefined && !this.#isOver && Boolean(this.#location.own?.kept.length));
+    return (
+      this.hasForwardedWrites ||
+      (this.failure === undefined && !this.#isOver && Boolean(this.#location.own?.kept.length))
+    );
   }
 
   /** Set while this tab leads. */

@@ -17,7 +17,7 @@ import type { Level } from '../../core/quorum/levels.ts';
 import type { LostSpace } from '../../api/types/device.ts';
 import type { StoreStatus } from '../../api/types/status.ts';
 import type { Runs, UndoLineage } from '../../api/store/space/undo-lineage.ts';
-import type { Intent } from '../orders/intent.ts';
+import type { Intent } from '../forwarded-writes/intent.ts';
 
 /** Raise it when followers begin to rely on something new in their leader. They then take the lead from older tabs. */
 const TAB_PROTOCOL = 1;
@@ -31,10 +31,11 @@ export interface TabVersion {
 export const tabVersionOf = (appVersion = 0): TabVersion => ({ app: appVersion, protocol: TAB_PROTOCOL });
 
 /**
- * An order is one write that a tab sends to the leader. Orders are numbered, so that none is applied twice when the
- * leader changes.
+ * One write that a tab forwards to the leader. Each tab numbers its writes, so that none is applied twice when the
+ * leader changes. Tabs of different releases exchange these objects, and closed tabs leave them in `localStorage`
+ * (rescue.ts), so the names of the fields must not change.
  */
-export interface Order {
+export interface ForwardedWrite {
   readonly number: number;
   readonly what: readonly Intent[] | { readonly removeUnder: Path };
   readonly w: Level | undefined;
@@ -42,10 +43,10 @@ export interface Order {
   readonly operationId: string | undefined;
   /** See `ResolvedWriteOptions`. Earlier releases omit this field and the next three. */
   readonly reliesOn?: readonly Path[] | undefined;
-  /** The number of the tab's oldest unanswered order, which may be this one. */
+  /** The number of the tab's oldest unanswered forwarded write, which may be this one. */
   readonly oldest?: number;
   readonly shown?: Shown | undefined;
-  /** The number of the tab's first order that `shown` does not include. */
+  /** The number of the tab's first forwarded write that `shown` does not include. */
   readonly since?: number;
   /** For an undo or redo. It names this tab's unanswered writes by their numbers. Earlier versions ignore it. */
   note?: UndoLineage<Runs | number>;
@@ -53,13 +54,13 @@ export interface Order {
 
 export type DotRuns = readonly (readonly [actor: Actor, from: number, to: number])[];
 
-/** What the tab's copy of the store had in the records that an order replaces (shown.ts). */
+/** What the tab's copy of the store had in the records that a forwarded write replaces (shown.ts). */
 export interface Shown {
   readonly runs: DotRuns;
   readonly chains: readonly (readonly [counter: Path, readonly Chain[]])[];
   /** The timestamps of the values in the other records. Earlier releases omit them. */
   readonly times?: readonly (readonly [Path, readonly number[]])[];
-  /** For the removal of a prefix: its first records. They describe the order if it is withheld. */
+  /** For the removal of a prefix: its first records. They describe the forwarded write if it is withheld. */
   readonly paths?: readonly Path[];
 }
 
@@ -76,7 +77,7 @@ export type Done = { readonly number: number } & (
       readonly isNoted?: boolean;
       readonly earlier?: Earlier | undefined;
     }
-  /** An earlier leader applied the order, and its dots are unknown. */
+  /** An earlier leader applied the forwarded write, and its dots are unknown. */
   | { readonly isRepeated: true }
   | { readonly error: SerializedError }
 );
@@ -95,17 +96,20 @@ export const questionTypeOf = (method: string): 'ask' | 'call' =>
 
 export type ToLeader = {
   readonly tab: string;
-  /** With orders and questions: the store that the message is for. Earlier versions omit it. */
+  /** With forwarded writes and questions: the store that the message is for. Earlier versions omit it. */
   readonly birth?: StoreId | undefined;
   /** Early builds of 0.3.0 omit it, and so do earlier releases. */
   readonly readsBlocks?: true;
 } & (
   | { readonly type: 'who' }
   /**
-   * Tabs without a `TabVersion` send `write`. As leaders, they would miss parts of a newer order. They ignore `orders`,
-   * which therefore wait until their tab has taken the lead.
+   * Carries forwarded writes. The type and the field are called `orders` because released tabs use that name, so neither
+   * may be renamed.
+   *
+   * Tabs without a `TabVersion` send the type `write`. As leaders, they would miss parts of a newer tab's write. They
+   * ignore the type `orders`, so such writes wait until their own tab has taken the lead.
    */
-  | { readonly type: 'orders' | 'write'; readonly orders: readonly Order[] }
+  | { readonly type: 'orders' | 'write'; readonly orders: readonly ForwardedWrite[] }
   | { readonly type: 'ask' | 'call'; readonly question: Question }
   /**
    * `keepsMark` is true if a copy of the tab's writes may still be found (rescue.ts), so its progress mark must stay.
@@ -137,7 +141,7 @@ export type FromLeader = {
       readonly status: StoreStatus;
       /** The latest connection options from any tab (connection-options.ts). Earlier versions omit it. */
       readonly given?: string;
-      /** For each tab, the number of its last order that `status` includes. Earlier versions omit it. */
+      /** For each tab, the number of its last forwarded write that `status` includes. Earlier versions omit it. */
       readonly applied?: ReadonlyMap<string, number | undefined>;
     }
   | { readonly type: 'frames'; readonly frames: readonly Pick<Frame, 'number' | 'bytes'>[] }

@@ -6,14 +6,14 @@ import type { Engine } from '../../../crdts/engine/engine.ts';
 import { hasCode } from '../../../crdts/errors/error.ts';
 import type { Path } from '../../../crdts/encoding/path.ts';
 import { type Entry, namesOf, ofKind } from '../../../crdts/records/record.ts';
-import type { Order } from '../../browser/tabs/tabs.ts';
-import type { OrderWatcher } from './browser/browser.ts';
+import type { ForwardedWrite } from '../../browser/tabs/tabs.ts';
+import type { ForwardedWriteWatcher } from './browser/browser.ts';
 import { violation } from './laws.ts';
 import { addedTo, type Batch, type Ledger, type Write } from './ledger.ts';
 import type { Process } from './scheduler.ts';
 import { isCounter, isDocument, nameOf } from './values.ts';
 
-export class Forwarded implements OrderWatcher {
+export class Forwarded implements ForwardedWriteWatcher {
   readonly #ledger: Ledger;
   readonly #applied: (batch: Batch, leader: Process) => void;
   /** Oldest first. */
@@ -35,7 +35,7 @@ export class Forwarded implements OrderWatcher {
     this.#unsent.delete(batch);
   }
 
-  sent(id: string, { what, operationId }: Order, tab: Process): void {
+  sent(id: string, { what, operationId }: ForwardedWrite, tab: Process): void {
     if (this.#byOrder.has(id)) return;
     const isListed = ({ path }: Write): boolean =>
       'removeUnder' in what ? path.startsWith(what.removeUnder) : what.some((intent) => intent.path === path);

@@ -14,7 +14,7 @@ import type { Actor } from '../../../crdts/causality/dot.ts';
 import type { Edit } from '../../../crdts/engine/engine.ts';
 import { Handles, type Host } from '../../../crdts/handles/handles.ts';
 import type { Entry } from '../../../crdts/records/record.ts';
-import { editOf, intentOf } from '../../../src/browser/orders/intent.ts';
+import { editOf, intentOf } from '../../../src/browser/forwarded-writes/intent.ts';
 import { Leading } from '../../../src/browser/leader/leading.ts';
 import { open } from '../../../src/browser/open.ts';
 import { openIndexedDb } from '../../../src/platform/storage/indexeddb/indexeddb.ts';

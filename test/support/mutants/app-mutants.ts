@@ -194,7 +194,7 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     replay: [22, 23, 24, 28],
     patches: [
       [
-        'browser/orders/orders',
+        'browser/forwarded-writes/applier',
         '{ ...edit, decide }',
         '{ ...edit, decide: (...all) => (edit.decide(...all)?.kind === TOMBSTONE ? null : decide(...all)) }',
       ],
@@ -206,7 +206,7 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     options: { ...VOTING, tabs: 2 },
     seed: 10,
     replay: [6, 7, 8, 9],
-    patches: [['browser/orders/orders', 'dotsOfRuns(result.runs)', '[]']],
+    patches: [['browser/forwarded-writes/applier', 'dotsOfRuns(result.runs)', '[]']],
   },
   {
     law: 'Law8',
@@ -243,7 +243,9 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     options: { hasUndo: false, tabs: 2 },
     seed: 1,
     replay: [13, 14, 15, 16],
-    patches: [['browser/orders/orders', 'new ShownValues(shown, since, results, this.#engine, made)', 'undefined']],
+    patches: [
+      ['browser/forwarded-writes/applier', 'new ShownValues(shown, since, results, this.#engine, made)', 'undefined'],
+    ],
   },
   {
     law: 'Law11',

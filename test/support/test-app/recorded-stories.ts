@@ -51,7 +51,7 @@ export const RECORDED_STORIES: readonly RecordedStory[] = [
     seed: 7,
     replay: [14, 15, 33],
     law: 'Law1',
-    patches: [['browser/orders/shown', 'this.#isCompensatingValue(path, entry)', 'false']],
+    patches: [['browser/forwarded-writes/shown', 'this.#isCompensatingValue(path, entry)', 'false']],
   },
   {
     name: 'the undo of a refused delete that another tab had made first restores nothing twice',
@@ -60,10 +60,10 @@ export const RECORDED_STORIES: readonly RecordedStory[] = [
     replay: [5, 11, 12, 13, 14, 15, 20, 23, 24],
     law: 'Law1',
     // Either mechanism saves this story: the second delete writes tombstones of its own, or its undo depends on the first.
-    // browser/orders.test.ts has a case that needs the dependency.
+    // browser/forwarded-writes.test.ts has a case that needs the dependency.
     patches: [
-      ['browser/orders/shown', 'this.#repeatedRemoval(path, entries, unseen)', 'null'],
-      ['browser/orders/orders', 'dotsOfRuns(result.earlier?.runs ?? [])', '[]'],
+      ['browser/forwarded-writes/shown', 'this.#repeatedRemoval(path, entries, unseen)', 'null'],
+      ['browser/forwarded-writes/applier', 'dotsOfRuns(result.earlier?.runs ?? [])', '[]'],
     ],
   },
   {
@@ -72,7 +72,7 @@ export const RECORDED_STORIES: readonly RecordedStory[] = [
     seed: 211,
     replay: [5, 7, 11],
     law: 'Law1',
-    patches: [['browser/orders/shown', 'this.#repeatedRemoval(path, entries, unseen)', 'null']],
+    patches: [['browser/forwarded-writes/shown', 'this.#repeatedRemoval(path, entries, unseen)', 'null']],
   },
   {
     name: 'a restored row keeps its defaults after a refused delete and a late one',
@@ -88,7 +88,7 @@ export const RECORDED_STORIES: readonly RecordedStory[] = [
     seed: 216,
     replay: [3, 4],
     law: 'Law1',
-    patches: [['browser/orders/shown', '!held.has(chain.actor + chain.begin)', 'false']],
+    patches: [['browser/forwarded-writes/shown', '!held.has(chain.actor + chain.begin)', 'false']],
   },
   {
     name: 'live values drop a rejected write although its leader dies before it answers',
@@ -137,7 +137,7 @@ export const RECORDED_STORIES: readonly RecordedStory[] = [
     seed: 640_037,
     replay: [32, 34, 35, 38],
     law: 'Law1',
-    patches: [['browser/orders/shown', 'this.#overtakenRemoval(path, entries, unseen)', 'null']],
+    patches: [['browser/forwarded-writes/shown', 'this.#overtakenRemoval(path, entries, unseen)', 'null']],
   },
   {
     name: 'law 4 lets an undo pass the insert of a row that another user refers to',
@@ -204,6 +204,6 @@ export const RECORDED_STORIES: readonly RecordedStory[] = [
     seed: 207_578_002,
     replay: [4, 20, 31],
     law: 'Law1',
-    patches: [['browser/orders/shown', 'this.#resetsShown(path, removal)', 'false']],
+    patches: [['browser/forwarded-writes/shown', 'this.#resetsShown(path, removal)', 'false']],
   },
 ];

@@ -39,7 +39,9 @@ export class BrotliCopies {
   #totalBytes = 0;
   #last: Promise<void> = Promise.resolve();
 
-  /** Returns the copy if it is ready. Otherwise orders it, if the file qualifies. `etag` and `stats` must be current. */
+  /**
+   * Returns the copy if it is ready. Otherwise requests it, if the file qualifies. `etag` and `stats` must be current.
+   */
   of(file: string, stats: Pick<Stats, 'size' | 'ctimeMs'>, etag: string, nowMs = Date.now()): Buffer | undefined {
     const known = this.#copies.get(file);
     if (known?.etag === etag) {

@@ -5,7 +5,7 @@
  *     actor   two zero bytes, then the tab's name of six characters
  *     n       number × EDITS_MAX + index
  *
- * It appears in the tab's reads and orders, and is never the dot of an event.
+ * It appears in the tab's reads and forwarded writes, and is never the dot of an event.
  */
 import type { Actor, Dot } from '../../../../crdts/causality/dot.ts';
 

@@ -3,7 +3,7 @@
  *
  *     attempt ──a share is too small──▶ fetch the shares ──▶ attempt again, in the turn in which they are here
  *
- * In a follower tab, the leader decides each attempt (src/browser/orders/orders.ts), so its answer can start another one.
+ * In a follower tab, the leader decides each attempt (src/browser/forwarded-writes/applier.ts), so its answer can start another one.
  */
 import type { Dot } from '../../../../crdts/causality/dot.ts';
 import { HearsayError, hasCode } from '../../../../crdts/errors/error.ts';

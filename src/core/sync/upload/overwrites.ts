@@ -4,7 +4,7 @@
  * In a browser, one leader tab has the store, and the other tabs forward their writes to it. A tab that lags behind may
  * delete the value 'A' after another tab has already overwritten it with 'B'. If a member then refuses 'B', it writes
  * 'A' again. So to apply that delete, the leader needs to know that 'B' replaced the value that the tab had shown
- * (src/browser/orders/shown.ts).
+ * (src/browser/forwarded-writes/shown.ts).
  */
 import type { Dot } from '../../../../crdts/causality/dot.ts';
 

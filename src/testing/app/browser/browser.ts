@@ -12,7 +12,7 @@ import type { Upload } from '../../../app/files/outbox.ts';
 import { databaseNameOf } from '../../../app/files/page-database.ts';
 import { openOn, PAGE } from '../../../browser/open.ts';
 import { nameInSpace } from '../../../browser/spaces/space-names.ts';
-import type { Order, ToLeader } from '../../../browser/tabs/tabs.ts';
+import type { ForwardedWrite, ToLeader } from '../../../browser/tabs/tabs.ts';
 import type { OpenOptions } from '../../../runtime/options/options.ts';
 import type { Line } from '../network.ts';
 import type { Process } from '../scheduler.ts';
@@ -32,9 +32,12 @@ export const preloadPage = (): Promise<unknown> =>
     import('../../../browser/spaces/outbox-upload.ts'),
   ]);
 
-/** Watches the writes that followers send to the leader of one space. `id` names the tab and the order's number. */
-export interface OrderWatcher {
-  sent(id: string, order: Order, tab: Process): void;
+/**
+ * Watches the writes that followers send to the leader of one space. `id` names the tab and the forwarded write's
+ * number.
+ */
+export interface ForwardedWriteWatcher {
+  sent(id: string, forwarded: ForwardedWrite, tab: Process): void;
   /** Must call `deliver`. `engines` are those that the leader has opened, in any space. */
   arrives(id: string, leader: Process, engines: readonly Engine[], deliver: () => void): void;
 }
@@ -58,7 +61,7 @@ export class Browser {
   onMessage: ((from: Process, to: Process) => void) | undefined;
   readonly #locks = new Locks();
   readonly #channels = new Set<Channel>();
-  readonly #watchers = new Map<string, OrderWatcher>();
+  readonly #watchers = new Map<string, ForwardedWriteWatcher>();
   readonly #tabs = new Map<Process, { readonly lagMs: number; readonly engines: Engine[] }>();
   readonly #logs = new WeakMap<object, StoredLog>();
   readonly #localStorage: Record<string, string> = Object.create({
@@ -98,7 +101,7 @@ export class Browser {
     return this.#locks.holderOf(storedName(space));
   }
 
-  watch(space: string | undefined, watcher: OrderWatcher): void {
+  watch(space: string | undefined, watcher: ForwardedWriteWatcher): void {
     this.#watchers.set(`${storedName(space)} (leader)`, watcher);
   }
 
@@ -142,7 +145,7 @@ export class Browser {
   #post(from: Channel, message: ToLeader): void {
     const watcher = this.#watchers.get(from.name);
     if (watcher !== undefined && message.type === 'orders')
-      for (const order of message.orders) watcher.sent(message.tab + order.number, order, from.process);
+      for (const forwarded of message.orders) watcher.sent(message.tab + forwarded.number, forwarded, from.process);
     for (const to of this.#channels) {
       if (to === from || to.name !== from.name || to.onmessage === undefined) continue;
       const data = structuredClone(message);
@@ -156,9 +159,9 @@ export class Browser {
     const watcher = this.#watchers.get(to.name);
     if (watcher === undefined || data.type !== 'orders') return to.onmessage?.({ data });
     // One by one, so that the watcher sees the effect of each.
-    for (const order of data.orders)
-      watcher.arrives(data.tab + order.number, to.process, this.#tabs.get(to.process)?.engines ?? [], () =>
-        to.onmessage?.({ data: { ...data, orders: [order] } }),
+    for (const forwarded of data.orders)
+      watcher.arrives(data.tab + forwarded.number, to.process, this.#tabs.get(to.process)?.engines ?? [], () =>
+        to.onmessage?.({ data: { ...data, orders: [forwarded] } }),
       );
   }
 }

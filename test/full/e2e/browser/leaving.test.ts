@@ -1,7 +1,7 @@
 /** Writes that a page makes while it is being left are kept, and applied once. */
 import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vitest';
 import { Rescue, rescued } from '../../../../src/browser/storage/rescue.ts';
-import type { Order } from '../../../../src/browser/tabs/tabs.ts';
+import type { ForwardedWrite } from '../../../../src/browser/tabs/tabs.ts';
 import type { OpenOptions, Store } from '../../../../src/index.ts';
 import {
   findWholeBrowser,
@@ -160,7 +160,7 @@ describe('the copy in localStorage', () => {
 
   /** Leaves a page with these pending writes. Returns the items of a `localStorage` that takes `quota` characters. */
   function leave(
-    whats: readonly Order['what'][],
+    whats: readonly ForwardedWrite['what'][],
     quota: number,
     event = new Event('pagehide'),
   ): Record<string, string> {
@@ -168,9 +168,9 @@ describe('the copy in localStorage', () => {
     const page = new EventTarget();
     vi.stubGlobal('localStorage', items);
     vi.stubGlobal('addEventListener', page.addEventListener.bind(page));
-    const orders = whats.map((what, i) => ({ number: i + 1, what, w: 2, timeoutMs: 1, operationId: undefined }));
+    const writes = whats.map((what, i) => ({ number: i + 1, what, w: 2, timeoutMs: 1, operationId: undefined }));
     const never = new Promise<void>(() => {});
-    void new Rescue({ name: 'x', tab: 'a', storeId: () => 'born', pending: () => orders, flush: () => never });
+    void new Rescue({ name: 'x', tab: 'a', storeId: () => 'born', pending: () => writes, flush: () => never });
     page.dispatchEvent(event);
     return items;
   }
@@ -189,13 +189,13 @@ describe('the copy in localStorage', () => {
     ];
     leave(whats, 10_000);
     expect(rescued('x', 'born', 'a')).toEqual([]);
-    expect(rescued('x', 'born', 'b')[0]?.orders).toEqual(whats.map((what, i) => ({ number: i + 1, what })));
+    expect(rescued('x', 'born', 'b')[0]?.writes).toEqual(whats.map((what, i) => ({ number: i + 1, what })));
   });
 
   test('holds the oldest writes when not all fit, with a warning', () => {
     const warn = vi.spyOn(console, 'warn').mockImplementation(() => {});
     leave(Array(8).fill([{ path, body, expires: 0 }]), 1_000);
-    expect(rescued('x', 'born', 'b')[0]?.orders.map(({ number }) => number)).toEqual([1, 2]);
+    expect(rescued('x', 'born', 'b')[0]?.writes.map(({ number }) => number)).toEqual([1, 2]);
     expect(warn).toHaveBeenCalledOnce();
   });
 

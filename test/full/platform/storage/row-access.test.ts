@@ -11,7 +11,7 @@ import type { OrderedStore } from '../../../../crdts/ordered/store.ts';
 import { defaultTime } from '../../../../crdts/causality/timestamp.ts';
 import { setRegister } from '../../../../crdts/types/register.ts';
 import { collection, defineCollection } from '../../../../src/app/collections/index.ts';
-import { intentOf } from '../../../../src/browser/orders/intent.ts';
+import { intentOf } from '../../../../src/browser/forwarded-writes/intent.ts';
 import { bytesOf, decodePack } from '../../../../src/platform/storage/packed/pack.ts';
 import { PackedStore } from '../../../../src/platform/storage/packed/packed-store.ts';
 import { Random } from '../../../../src/testing/kit/random.ts';

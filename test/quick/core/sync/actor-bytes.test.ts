@@ -4,7 +4,7 @@ import { actorFrom } from '../../../../crdts/causality/dot.ts';
 import { MemoryStore } from '../../../../crdts/ordered/memory.ts';
 import { keyPrefix, typed } from '../../../../crdts/encoding/path.ts';
 import { setRegister } from '../../../../crdts/types/register.ts';
-import { Cancelled } from '../../../../src/browser/orders/cancelled.ts';
+import { Cancelled } from '../../../../src/browser/forwarded-writes/cancelled.ts';
 import { roleInNodeWith } from '../../../../src/core/replica/roles.ts';
 import { World } from '../../../support/replicas/wire.ts';
 

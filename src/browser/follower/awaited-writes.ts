@@ -1,12 +1,13 @@
 /**
- * Creates and settles the `Write` objects that the app holds for a follower's orders. The app's wait has three states:
+ * Creates and settles the `Write` objects that the app holds for a follower's forwarded writes. The app's wait has
+ * three states:
  *
  *     waiting ──the leader answers──────────────────────▶ answered
  *        └──────the signal of a write with `w` aborts───▶ aborted
  *
  * Only the leader has connections, so a `Write` awaits its quorum by a call to the leader (pending-calls.ts).
  *
- * Invariant: each `Write` settles once. An abort does not withdraw the order, which stays pending in following.ts.
+ * Invariant: each `Write` settles once. An abort does not withdraw the write, which stays pending in following.ts.
  */
 import type { Dot } from '../../../crdts/causality/dot.ts';
 import { HearsayError } from '../../../crdts/errors/error.ts';
@@ -14,27 +15,27 @@ import { soon } from '../../platform/system/timers.ts';
 import { Commit, DURABLE } from '../../runtime/node/group-commit.ts';
 import { type Replicate, Write } from '../../runtime/node/write.ts';
 import type { ResolvedWriteOptions } from '../../api/types/hosts.ts';
-import type { OrderNames } from '../orders/order-names.ts';
-import { earlierOf } from '../orders/order-results.ts';
+import type { ForwardedWriteNames } from '../forwarded-writes/names.ts';
+import { earlierOf } from '../forwarded-writes/results.ts';
 import type { Kept } from '../leader/own-writes.ts';
-import { type Done, type Earlier, errorOf, type Order } from '../tabs/tabs.ts';
+import { type Done, type Earlier, errorOf, type ForwardedWrite } from '../tabs/tabs.ts';
 import { until } from './pending-calls.ts';
 
-/** The `Write` that the app holds for an order. It is created before the order's outcome is known. */
+/** The `Write` that the app holds for a forwarded write. It is created before the write's outcome is known. */
 export interface OpenWrite {
   readonly write: Write;
   /** Wakes those who await `write`. Call it after `write.settle`. */
   readonly wake: () => void;
 }
 
-/** An order whose answer a `Write` waits for. */
-interface AwaitedOrder {
-  readonly order: Order;
-  /** Aborts the wait, if the order asks for a quorum. */
+/** A forwarded write whose answer a `Write` waits for. */
+interface AwaitedWrite {
+  readonly forwarded: ForwardedWrite;
+  /** Aborts the wait, if the forwarded write asks for a quorum. */
   readonly signal: AbortSignal | undefined;
   /** The dots under which reads show the write. The answer makes them final. */
-  readonly names: OrderNames;
-  /** Returns the order's dots if the mirror has them. */
+  readonly names: ForwardedWriteNames;
+  /** Returns the forwarded write's dots if the mirror has them. */
   readonly dotsInMirror: () => readonly Dot[] | undefined;
   /** The events that the write relied on while this tab was the leader. Undefined for a write that it made as a follower. */
   readonly formerEarlier: Earlier | undefined;
@@ -45,7 +46,7 @@ type Wait = 'waiting' | 'aborted' | 'answered';
 /** Calls a method on the leader and resolves to its result. */
 type Ask = (method: string, ...values: readonly unknown[]) => Promise<unknown>;
 
-export class OrderWrites {
+export class AwaitedWrites {
   readonly #ask: Ask;
   /** Awaits the quorum of a write that relies on no earlier events. */
   readonly #replicate = this.#replicateWith(undefined);
@@ -63,12 +64,15 @@ export class OrderWrites {
     return { write: new Write(this.#replicate, settled), wake };
   }
 
-  /** Makes `write` wait for the answer to an order. Returns the function that must be called once with that answer. */
-  awaitAnswer({ write, wake }: OpenWrite, awaited: AwaitedOrder): (answer: Done) => void {
-    const { order, signal, names, dotsInMirror, formerEarlier } = awaited;
-    const { w } = order;
+  /**
+   * Makes `write` wait for the answer to a forwarded write. Returns the function that must be called once with that
+   * answer.
+   */
+  awaitAnswer({ write, wake }: OpenWrite, awaited: AwaitedWrite): (answer: Done) => void {
+    const { forwarded, signal, names, dotsInMirror, formerEarlier } = awaited;
+    const { w } = forwarded;
     let wait: Wait = 'waiting';
-    // An abort ends only the app's wait. The order stays pending, and the leader still applies it.
+    // An abort ends only the app's wait. The forwarded write stays pending, and the leader still applies it.
     const onAbort = (): void => {
       if (wait !== 'waiting') return;
       wait = 'aborted';
@@ -82,8 +86,8 @@ export class OrderWrites {
       if (wait !== 'waiting') return;
       wait = 'answered';
       if ('isRepeated' in answer) {
-        // The leader does not know the order's dots, but the mirror may.
-        this.#settleDurable(write, dotsInMirror(), { ...order, signal }, formerEarlier);
+        // The leader does not know the forwarded write's dots, but the mirror may.
+        this.#settleDurable(write, dotsInMirror(), { ...forwarded, signal }, formerEarlier);
       } else {
         if ('dots' in answer) write.replicatingBy(this.#replicateWith(answer.earlier));
         settleBy(write, answer, w !== undefined);

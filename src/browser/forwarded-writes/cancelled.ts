@@ -13,7 +13,7 @@ import type { Clock } from '../../../crdts/causality/clock.ts';
 import type { Key, OrderedStore } from '../../../crdts/ordered/store.ts';
 import { endOfKeys } from '../../../crdts/ordered/stored-map.ts';
 import type { Chain, Totals } from '../../../crdts/types/counter.ts';
-import { type Addition, clockOfRuns, toRuns } from './order-results.ts';
+import { type Addition, clockOfRuns, toRuns } from './results.ts';
 import type { DotRuns } from '../tabs/tabs.ts';
 
 /** Followed by the chain's actor and first event. The value is the runs of its `Units` as JSON. */

@@ -1,14 +1,14 @@
 /**
- * What has become of one tab's unanswered orders. A result is stored in the commit of its order, so every later leader
- * gives the same answer, and the tab's mirror has an order's dots as soon as it has its effect.
+ * What has become of one tab's unanswered forwarded writes. A result is stored in the commit of its write, so every
+ * later leader gives the same answer, and the tab's mirror has a write's dots as soon as it has its effect.
  *
- * An order that the tab's progress mark covers has one of three results:
+ * A write that the tab's progress mark covers has one of three results:
  *
  *     applied    with these dots
- *     rejected   with this error; an order that was skipped as `Overloaded` leaves no result
+ *     rejected   with this error; a write that was skipped as `Overloaded` leaves no result
  *     unknown    a leader applied it and stored no dots: one of an earlier release, or the tab itself
  *
- * Each order names the tab's oldest unanswered one, and the results before that are deleted.
+ * Each write names the tab's oldest unanswered one, and the results before that are deleted.
  */
 import { Clock, clockOf, dotsOf } from '../../../crdts/causality/clock.ts';
 import type { Actor, Dot } from '../../../crdts/causality/dot.ts';
@@ -21,14 +21,16 @@ import { batchNumberOf, editIndexOf } from '../../api/store/space/provisional.ts
 import type { Write } from '../../runtime/node/write.ts';
 import type { DotRuns, Earlier, SerializedError } from '../tabs/tabs.ts';
 
-/** Followed by the tab's name, a space and the order's number. The value is an `OrderResult` as JSON. */
+/** Followed by the tab's name, a space and the write's number. The value is a `ForwardedWriteResult` as JSON. */
 const RESULTS: Key = 'h\0\0b';
 
 /** `total` is that of the chain afterwards: of its additions, or of its subtractions if the amount is negative. */
 export type Addition = readonly [path: Path, dot: Dot, amount: number, total: number];
 
-/** With neither `runs` nor `error`, the result is unknown, and so is that of each earlier order that has none. */
-export interface OrderResult {
+/**
+ * With neither `runs` nor `error`, the result is unknown, and so is that of each earlier forwarded write that has none.
+ */
+export interface ForwardedWriteResult {
   readonly number: number;
   readonly runs?: DotRuns;
   readonly earlier?: Earlier | undefined;
@@ -38,7 +40,7 @@ export interface OrderResult {
   readonly events?: readonly number[];
   readonly additions?: readonly Addition[];
   readonly error?: SerializedError;
-  /** The rejected order has been listed as unsaved to the app. */
+  /** The rejected forwarded write has been listed as unsaved to the app. */
   readonly isWithheld?: true;
 }
 
@@ -51,16 +53,16 @@ const SKIPPED: SerializedError = {
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
-export class OrderResults {
+export class ForwardedWriteResults {
   /** The dots of all results. */
   readonly dots = new Clock();
   readonly #store: OrderedStore;
   readonly #prefix: Key;
   readonly #mark: () => number;
   /** Oldest first. */
-  readonly #results = new Map<number, OrderResult>();
+  readonly #results = new Map<number, ForwardedWriteResult>();
   /** The results that have added to each counter. */
-  readonly #adding = new Map<Path, Set<OrderResult>>();
+  readonly #adding = new Map<Path, Set<ForwardedWriteResult>>();
   #lastUnknown = 0;
 
   /** `mark` returns the tab's progress mark. */
@@ -69,11 +71,11 @@ export class OrderResults {
     this.#prefix = `${RESULTS}${tab} `;
     this.#mark = mark;
     for (const [, bytes] of store.range(this.#prefix, endOfKeys(this.#prefix)))
-      this.#index(JSON.parse(decoder.decode(bytes)) as OrderResult);
+      this.#index(JSON.parse(decoder.decode(bytes)) as ForwardedWriteResult);
   }
 
-  /** Returns undefined if no leader has got as far as this order. */
-  of(number: number): OrderResult | undefined {
+  /** Returns undefined if no leader has got as far as this forwarded write. */
+  of(number: number): ForwardedWriteResult | undefined {
     if (number > this.#mark()) return undefined;
     return this.#results.get(number) ?? (this.areKnownSince(number) ? { number, error: SKIPPED } : { number });
   }
@@ -91,7 +93,7 @@ export class OrderResults {
     return actor && n ? { actor, n } : undefined;
   }
 
-  /** Whether one of the orders has written its values or defaults with this timestamp. */
+  /** Whether one of the forwarded writes has written its values or defaults with this timestamp. */
   hasTime(wanted: number): boolean {
     for (const { time } of this.#results.values())
       if (time && (time === wanted || defaultTime(time) === wanted)) return true;
@@ -105,13 +107,16 @@ export class OrderResults {
 
   // ---------------------------------------------------------------- in the leader, while a commit is open
 
-  /** Call before the mark moves on. Afterwards, the orders that it covers without a result would read as skipped. */
+  /**
+   * Call before the mark moves on. Afterwards, the forwarded writes that it covers without a result would read as
+   * skipped.
+   */
   closeGap(): void {
     const number = this.#mark();
     if (number > 0 && !this.#results.has(number)) this.put({ number });
   }
 
-  put(result: OrderResult): void {
+  put(result: ForwardedWriteResult): void {
     this.#store.put(this.#prefix + keyOfNumber(result.number), encoder.encode(JSON.stringify(result)));
     this.#index(result);
   }
@@ -131,7 +136,7 @@ export class OrderResults {
     }
   }
 
-  #index(result: OrderResult): void {
+  #index(result: ForwardedWriteResult): void {
     const { number, runs, error, additions = [] } = result;
     this.#results.set(number, result);
     if (runs === undefined && error === undefined) this.#lastUnknown = Math.max(this.#lastUnknown, number);
@@ -139,7 +144,7 @@ export class OrderResults {
     for (const [path] of additions) this.#adding.set(path, (this.#adding.get(path) ?? new Set()).add(result));
   }
 
-  #unindex(result: OrderResult): void {
+  #unindex(result: ForwardedWriteResult): void {
     for (const run of result.runs ?? []) this.dots.remove(...run);
     for (const [path] of result.additions ?? []) {
       const adding = this.#adding.get(path);

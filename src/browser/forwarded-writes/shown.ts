@@ -1,14 +1,15 @@
 /**
- * Makes an order replace only what its tab had shown. The leader applies it later, and may have newer values by then.
- * Those are concurrent with the order, as if the tab were a replica of its own:
+ * Makes a forwarded write replace only what its tab had shown. The leader applies it later, and may have newer values
+ * by then. Those are concurrent with the write, as if the tab were a replica of its own:
  *
  *     the tab shows "a" ─▶ the leader receives "b" ─▶ the tab's set("c") arrives ─▶ conflicts: "c" and "b"
  *
- * The tab had shown the dots that the order lists, and its own earlier orders (order-results.ts). If the dots of those
- * are unknown, the order replaces all that this device has written, because they are among that.
+ * The tab had shown the dots that the write lists, and its own earlier writes (results.ts). If the dots of those
+ * are unknown, the write replaces all that this device has written, because those dots are among it.
  *
- * A member that refuses somebody's write writes the old value again, with a new dot (src/core/replica/rules/compensation/values.ts). That
- * is no newer value, so the order replaces it if the tab had shown the original.
+ * A member that refuses somebody's write writes the old value again, with a new dot
+ * (src/core/replica/rules/compensation/values.ts). That is no newer value, so the write replaces it if the tab had
+ * shown the original.
  */
 import type { Clock } from '../../../crdts/causality/clock.ts';
 import { isDotName } from '../../../crdts/records/deleted-names.ts';
@@ -24,11 +25,13 @@ import { pathOfNode, recordOf } from '../../core/cluster/node-record.ts';
 import { SLICE_RECORDS } from '../../core/replica/data/removals.ts';
 import type { Overwrites } from '../../core/sync/upload/overwrites.ts';
 import { isProvisional } from '../../api/store/space/provisional.ts';
-import { type Addition, clockOfRuns, type OrderResults, toRuns } from './order-results.ts';
+import { type Addition, clockOfRuns, type ForwardedWriteResults, toRuns } from './results.ts';
 import type { Shown } from '../tabs/tabs.ts';
 import { Cancelled } from './cancelled.ts';
 
-/** Up to this many records, a removal is one batch, and its order lists them. A larger one names its prefix. */
+/**
+ * Up to this many records, a removal is one batch, and the forwarded write lists them. A larger one names its prefix.
+ */
 export const LISTED_REMOVALS_MAX = SLICE_RECORDS;
 
 /** An addition replaces no value, and an edit with `replaces` names its own. */
@@ -63,11 +66,11 @@ function shownIn(records: Records): Shown {
   return { runs: dots.length > 1 ? toRuns(dots) : dots.map(({ actor, n }) => [actor, n, n]), chains, times };
 }
 
-/** The events that the earlier edits of the same order have made. */
+/** The events that the earlier edits of the same forwarded write have made. */
 export interface Made {
   readonly dots: Clock;
   readonly additions: readonly Addition[];
-  /** By all orders so far. */
+  /** By all forwarded writes so far. */
   readonly cancelled: Cancelled;
   /** By all tabs, under this leader. */
   readonly overwrites: Overwrites | undefined;
@@ -78,21 +81,27 @@ function actorsOfDevice(engine: Engine): Set<Actor> {
   return new Set(recordOf(node, engine.read(pathOfNode(node)))?.runs.map(({ actor }) => actor));
 }
 
-/** What one order may replace. */
+/** What one forwarded write may replace. */
 export class ShownValues {
   readonly #dots: Clock;
   readonly #chains: ReadonlyMap<Path, readonly Chain[]>;
   readonly #times: ReadonlyMap<Path, readonly number[]>;
   readonly #engine: Engine;
   readonly #since: number;
-  readonly #results: OrderResults;
+  readonly #results: ForwardedWriteResults;
   readonly #made: Made | undefined;
   /** The actors whose values all count as shown. */
   readonly #actors: ReadonlySet<Actor> | undefined;
   /** This device's actors, read on first use. */
   #device: ReadonlySet<Actor> | undefined;
 
-  constructor({ runs, chains, times }: Shown, since: number, results: OrderResults, engine: Engine, made?: Made) {
+  constructor(
+    { runs, chains, times }: Shown,
+    since: number,
+    results: ForwardedWriteResults,
+    engine: Engine,
+    made?: Made,
+  ) {
     this.#actors = results.areKnownSince(since) ? undefined : actorsOfDevice(engine);
     this.#dots = clockOfRuns(runs);
     this.#chains = new Map(chains);
@@ -204,8 +213,9 @@ export class ShownValues {
   }
 
   /**
-   * Whether this tab had shown each dot that the reset has replaced. The reset's chains cannot always tell, because they include
-   * those of older tombstones. The dots of this tab's own orders do not count: they may hold the additions of other tabs.
+   * Whether this tab had shown each dot that the reset has replaced. The reset's chains cannot always tell, because
+   * they include those of older tombstones. The dots of this tab's own forwarded writes do not count: they may hold the
+   * additions of other tabs.
    */
   #resetsShown(path: Path, reset: Entry): boolean {
     if (typeOf(path) !== 'counter') return false;

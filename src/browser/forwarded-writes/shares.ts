@@ -8,7 +8,7 @@ import { Refusal } from '../../core/quorum/operations.ts';
 import type { ShareManager } from '../../core/replica/stock/share-manager.ts';
 import type { Intent } from './intent.ts';
 
-/** Returns undefined if the share covers the order. */
+/** Returns undefined if the share covers the forwarded write. */
 export function shortageOf(intents: readonly Intent[], manager: ShareManager): Refusal | undefined {
   const { shareholder } = manager;
   const spent = new Map<string, { readonly map: Path; readonly generation: number; amount: number }>();

@@ -1,17 +1,17 @@
 /**
- * Applies the tabs' orders in the leader. Each tab numbers its orders, and the store has a *progress mark* for each tab:
- * the number of its last order that a leader has applied or rejected.
+ * Applies, in the leader, the writes that the tabs have forwarded to it. Each tab numbers its writes, and the store has
+ * a *progress mark* for each tab: the number of its last write that a leader has applied or rejected.
  *
- * An order comes from its tab (`carryOut`), or from the copy that a closed tab has left (`recover`, rescue.ts). Then:
+ * A write comes from its tab (`carryOut`), or from the copy that a closed tab has left (`recover`, rescue.ts). Then:
  *
  *     the mark covers its number ──▶ repeated   nothing is written, and the earlier result stands
  *     the store accepts it ────────▶ written    its dots are recorded as its result
- *     the order is at fault ───────▶ rejected   its error is recorded as its result
+ *     the write is at fault ───────▶ rejected   its error is recorded as its result
  *     the store cannot write now ──▶ the call throws, and nothing is recorded
  *
- * Invariant: an order, its progress mark and its result (order-results.ts) become durable together. So an order that
- * arrives again, from its tab or from a copy, is not applied twice, and gets the same answer from any leader.
- * That holds while the tab has a mark: see `TABS_MAX`.
+ * Invariant: a write, its progress mark and its result (results.ts) become durable together. So a write that arrives
+ * again, from its tab or from a copy, is not applied twice, and gets the same answer from any leader. That holds while
+ * the tab has a mark: see `TABS_MAX`.
  */
 import { Clock } from '../../../crdts/causality/clock.ts';
 import type { Dot } from '../../../crdts/causality/dot.ts';
@@ -36,17 +36,17 @@ import {
   clockOfRuns,
   dotsOfRuns,
   earlierOf,
-  type OrderResult,
-  OrderResults,
+  type ForwardedWriteResult,
+  ForwardedWriteResults,
   resultKeysExcept,
   toRuns,
-} from './order-results.ts';
+} from './results.ts';
 import { type Made, ShownValues } from './shown.ts';
-import { type Done, type Earlier, errorOf, type Order, serializeError } from '../tabs/tabs.ts';
+import { type Done, type Earlier, errorOf, type ForwardedWrite, serializeError } from '../tabs/tabs.ts';
 import { chainOf } from '../../../crdts/types/counter.ts';
 import { BATCH_OPERATIONS_MAX } from '../../runtime/node/limits.ts';
 import { Cancelled } from './cancelled.ts';
-import { shortageOf } from './order-shares.ts';
+import { shortageOf } from './shares.ts';
 
 /**
  * Maximum number of tabs whose progress marks are kept. A tab that closes normally removes its mark. Each mark adds
@@ -58,9 +58,9 @@ const RESULTS_MAX = 100_000;
 /** The same for a tab of an earlier release, which does not say which results it still needs. */
 const OLD_RELEASE_RESULTS_MAX = 1_000;
 
-/** Returns true if the order is not at fault, and may succeed later or in another leader. */
+/** Returns true if the forwarded write is not at fault, and may succeed later or in another leader. */
 const isTemporary = (code: string): boolean => /^(Storage|Overloaded)/.test(code);
-/** The errors of an order that is well formed, but that the device may not write any more. */
+/** The errors of a forwarded write that is well formed, but that the device may not write any more. */
 const FORBIDDEN: ReadonlySet<string> = new Set([
   'NotPermitted',
   'OutsideInterests',
@@ -70,36 +70,41 @@ const FORBIDDEN: ReadonlySet<string> = new Set([
   'WriteRefused',
 ]);
 
-/** An order that the store has just accepted. */
+/** A forwarded write that the store has just accepted. */
 interface Written {
-  readonly result: OrderResult;
+  readonly result: ForwardedWriteResult;
   /** The writes may not be durable yet. Only the removal of a prefix can have more than one. */
   readonly writes: readonly Write[];
 }
 
-/** What has become of an order in `#apply`. The file's header explains the three types. */
+/** What has become of a forwarded write in `#apply`. The file's header explains the three types. */
 type Outcome =
-  /** `isNoted` is true if the order has an undo note, and the store has taken that note too. */
+  /** `isNoted` is true if the forwarded write has an undo note, and the store has taken that note too. */
   | ({ readonly type: 'written'; readonly isNoted: boolean } & Written)
-  /** The result of a rejected order has an `error`. So has that of a repeated one, if it was rejected or the mark has passed over it. */
-  | { readonly type: 'rejected' | 'repeated'; readonly result: OrderResult };
+  /**
+   * The result of a rejected forwarded write has an `error`. So has that of a repeated one, if it was rejected or the
+   * mark has passed over it.
+   */
+  | { readonly type: 'rejected' | 'repeated'; readonly result: ForwardedWriteResult };
 
-/** What the edits of one order have made so far. It grows while the store decides them, one after the other. */
+/**
+ * What the edits of one forwarded write have made so far. It grows while the store decides them, one after the other.
+ */
 interface Progress extends Made {
   readonly additions: Addition[];
-  /** The dot of each edit, by its index in the order. An edit has none until it has changed its record. */
+  /** The dot of each edit, by its index in the forwarded write. An edit has none until it has changed its record. */
   readonly dotsByEdit: Dot[];
 }
 
-export class Orders {
-  /** Orders are written through the host, which checks them like the leader's own writes. */
+export class ForwardedWriteApplier {
+  /** Forwarded writes go through the host, which checks them like the leader's own writes. */
   readonly #host: StoreHost;
   readonly #node: Node;
   /** The progress marks, by tab. They are stored with each frame. A name that starts with `' '` belongs to no tab. */
   readonly #marks: Marks;
   readonly #engine: Engine;
-  /** The stored results of each tab. They are loaded when the tab's first order reaches this leader. */
-  readonly #resultsByTab = new Map<string, OrderResults>();
+  /** The stored results of each tab. They are loaded when the tab's first forwarded write reaches this leader. */
+  readonly #resultsByTab = new Map<string, ForwardedWriteResults>();
   /** What the resets of all tabs have cancelled of each counter. */
   readonly #cancelled: Cancelled;
   /** True if a tab may have lost its mark and still have stored results. An earlier leader may have left such results. */
@@ -113,12 +118,14 @@ export class Orders {
     this.#cancelled = new Cancelled(this.#engine.store);
   }
 
-  // ---------------------------------------------------------------- orders of open tabs
+  // ---------------------------------------------------------------- writes of open tabs
 
-  /** Applies the order at once, unless a leader has done so before. Settles like the order's write. */
-  async carryOut(tab: string, order: Order): Promise<Done> {
-    const { number, w, timeoutMs } = order;
-    const outcome = this.#apply(tab, order);
+  /**
+   * Applies the forwarded write at once, unless a leader has done so before. Settles like the store's `Write` for it.
+   */
+  async carryOut(tab: string, forwarded: ForwardedWrite): Promise<Done> {
+    const { number, w, timeoutMs } = forwarded;
+    const outcome = this.#apply(tab, forwarded);
     const { result } = outcome;
     if (result.error !== undefined) throw errorOf(result.error);
     if (outcome.type === 'written') {
@@ -127,7 +134,8 @@ export class Orders {
       const acknowledged = receipts.at(-1)?.acknowledged ?? [];
       return { number, dots: writes.flatMap(({ dots }) => dots), acknowledged, isNoted, earlier: earlierOf(writes) };
     }
-    // The order is a repeat. If this leader applied it the first time too, that commit may not be durable yet.
+    // The forwarded write is a repeat. If this leader applied it the first time too, that commit may not be durable
+    // yet.
     await this.#node.flush();
     if (result.runs === undefined) return { number, isRepeated: true };
     const dots = dotsOfRuns(result.runs);
@@ -137,13 +145,16 @@ export class Orders {
     return { number, dots, acknowledged, earlier };
   }
 
-  /** Waits until members have an order that this or an earlier leader has applied, and the `earlier` events that it relies on. */
+  /**
+   * Waits until members have a forwarded write that this or an earlier leader has applied, and the `earlier` events
+   * that it relies on.
+   */
   async replicate(dots: readonly Dot[] | Clock, options: ReplicatedOptions, earlier?: Earlier): Promise<Replication> {
     const { quorum } = this.#node;
     if (earlier === undefined) return quorum.replicate(dots, options);
     const { copies: w = 'quorum', timeoutMs } = options;
-    // The order may rely on large removals whose events were not known yet. An empty write that relies on their prefixes
-    // waits for those. The write may throw, so it comes before the promise that would be left unhandled.
+    // The forwarded write may rely on large removals whose events were not known yet. An empty write that relies on
+    // their prefixes waits for those. The write may throw, so it comes before the promise that would be left unhandled.
     const reliesOn = earlier.prefixes;
     const removals = reliesOn.length > 0 ? this.#host.write([], { w, timeoutMs, reliesOn }) : undefined;
     const replicating = quorum.replicateWith(dots, clockOfRuns(earlier.runs), options);
@@ -151,26 +162,27 @@ export class Orders {
     return replication;
   }
 
-  // ---------------------------------------------------------------- orders of closed tabs
+  // ---------------------------------------------------------------- writes of closed tabs
 
   /**
-   * Applies an order that a closed tab has left. If the order is forbidden by now, no caller is left to get the error. So
-   * the order is listed among the withheld writes, where the app finds it. Throws if the order must be tried again.
+   * Applies a forwarded write that a closed tab has left. If the write is forbidden by now, no caller is left to get
+   * the error. So it is listed among the withheld writes, where the app finds it. Throws if the write must be tried
+   * again.
    */
-  recover(tab: string, order: Order): void {
-    const { result } = this.#apply(tab, order);
+  recover(tab: string, forwarded: ForwardedWrite): void {
+    const { result } = this.#apply(tab, forwarded);
     const { error, isWithheld } = result;
     if (error === undefined || isWithheld || isTemporary(error.code)) return;
     if (!FORBIDDEN.has(error.code)) return console.warn('A write from a closed tab was rejected:', errorOf(error));
     this.#node.keepAll(() => {
-      this.#withhold(tab, order);
-      // The copy may be found again, and must not list the order a second time.
+      this.#withhold(tab, forwarded);
+      // The copy may be found again, and must not list the forwarded write a second time.
       this.#loadResults(tab).put({ ...result, isWithheld: true });
     });
   }
 
   /** Stores what each edit would have written as a withheld write. The edits never got dots, so they keep provisional ones. */
-  #withhold(tab: string, { number, what, shown }: Order): void {
+  #withhold(tab: string, { number, what, shown }: ForwardedWrite): void {
     const removals = (prefix: Path): Edit[] => shown?.paths?.map(removalOf) ?? removalsUnder(this.#host, prefix);
     const edits = 'removeUnder' in what ? removals(what.removeUnder) : what.map(editOf);
     for (const [index, { path, decide, origin }] of edits.entries()) {
@@ -182,11 +194,11 @@ export class Orders {
     }
   }
 
-  // ---------------------------------------------------------------- applying an order once
+  // ---------------------------------------------------------------- applying a forwarded write once
 
   /** Throws, and records nothing, if the store cannot write now. */
-  #apply(tab: string, order: Order): Outcome {
-    const { number, note } = order;
+  #apply(tab: string, forwarded: ForwardedWrite): Outcome {
+    const { number, note } = forwarded;
     const results = this.#loadResults(tab);
     const earlierResult = results.of(number);
     if (earlierResult !== undefined) return { type: 'repeated', result: earlierResult };
@@ -194,22 +206,30 @@ export class Orders {
     this.#node.keepCommitOpen();
     let written: Written;
     try {
-      written = this.#write(order, results);
+      written = this.#write(forwarded, results);
     } catch (error) {
       const result = { number, error: serializeError(error) };
       if (isTemporary(result.error.code)) throw error;
-      // The rejected order has written nothing, so `keepAll` must begin a commit for its result.
-      this.#node.keepAll(() => this.#record(tab, order, results, result));
+      // The rejected forwarded write has written nothing, so `keepAll` must begin a commit for its result.
+      this.#node.keepAll(() => this.#record(tab, forwarded, results, result));
       return { type: 'rejected', result };
     }
-    this.#record(tab, order, results, { ...written.result, earlier: earlierOf(written.writes) });
+    this.#record(tab, forwarded, results, { ...written.result, earlier: earlierOf(written.writes) });
     if (note === undefined) return { type: 'written', ...written, isNoted: false };
     const isNoted = this.#storeUndoNote(note, results);
     return { type: 'written', ...written, isNoted };
   }
 
-  /** Adds the order's result and the tab's new mark to the open commit, and deletes the results that no tab needs. */
-  #record(tab: string, { number, oldest }: Order, results: OrderResults, result: OrderResult): void {
+  /**
+   * Adds the forwarded write's result and the tab's new mark to the open commit, and deletes the results that no tab
+   * needs.
+   */
+  #record(
+    tab: string,
+    { number, oldest }: ForwardedWrite,
+    results: ForwardedWriteResults,
+    result: ForwardedWriteResult,
+  ): void {
     results.closeGap();
     results.put(result);
     this.#cancelled.save();
@@ -222,7 +242,7 @@ export class Orders {
    * Stores the note of an undo before the undo's write can be uploaded. The tab has named its unanswered writes by their
    * numbers, and the stored note needs their dots. Returns false, and stores nothing, if the dots of one are unknown.
    */
-  #storeUndoNote(note: NonNullable<Order['note']>, results: OrderResults): boolean {
+  #storeUndoNote(note: NonNullable<ForwardedWrite['note']>, results: ForwardedWriteResults): boolean {
     let areDotsKnown = true;
     const withDots = renamed(note, (write) => {
       const runs = typeof write === 'number' ? results.of(write)?.runs : write;
@@ -235,11 +255,14 @@ export class Orders {
     return true;
   }
 
-  // ---------------------------------------------------------------- writing an order
+  // ---------------------------------------------------------------- writing to the store
 
-  /** Writes the order so that it replaces only what its tab had shown (shown.ts). Throws like a write of the leader. */
-  #write(order: Order, results: OrderResults): Written {
-    const { number, what, shown, since = 0, w, timeoutMs, operationId, reliesOn } = order;
+  /**
+   * Applies the forwarded write so that it replaces only what its tab had shown (shown.ts). Throws like a write of the
+   * leader.
+   */
+  #write(forwarded: ForwardedWrite, results: ForwardedWriteResults): Written {
+    const { number, what, shown, since = 0, w, timeoutMs, operationId, reliesOn } = forwarded;
     const writeOptions: ResolvedWriteOptions = { w, timeoutMs, operationId, reliesOn };
     const made: Progress = {
       dots: new Clock(),
@@ -248,14 +271,14 @@ export class Orders {
       cancelled: this.#cancelled,
       overwrites: this.#host.context.observed?.history?.overwrites,
     };
-    // An order without `shown`, as from an earlier release, replaces all that its records hold.
+    // A forwarded write without `shown`, as from an earlier release, replaces all that its records hold.
     const values = shown && new ShownValues(shown, since, results, this.#engine, made);
-    if ('removeUnder' in what) return this.#removeUnder(order, what.removeUnder, values, writeOptions);
+    if ('removeUnder' in what) return this.#removeUnder(forwarded, what.removeUnder, values, writeOptions);
     const shortage = shortageOf(what, this.#host.stocks.manager);
-    // An order with an operation id may be the retry of the take that used up the share. So the store gets the shortage
-    // in place of the edits, and throws it only if the id is new.
+    // A forwarded write with an operation id may be the retry of the take that used up the share. So the store gets the
+    // shortage in place of the edits, and throws it only if the id is new.
     if (shortage !== undefined && operationId === undefined) throw shortage.why;
-    const edits = what.map((intent, index) => this.#editFor(intent, index, order, results, values, made));
+    const edits = what.map((intent, index) => this.#editFor(intent, index, forwarded, results, values, made));
     const write = this.#host.write(shortage === undefined ? edits : [shortage], writeOptions);
     const events = what.map((_, index) => made.dotsByEdit[index]?.n ?? 0);
     const time = this.#timeOf(edits, made.dots);
@@ -263,26 +286,27 @@ export class Orders {
   }
 
   /**
-   * Returns the edit for the order's intent at `index`, with real dots for the provisional ones that the intent names. When
-   * the store decides the edit, the edit adds its own dot to `made`.
+   * Returns the edit for the forwarded write's intent at `index`, with real dots for the provisional ones that the
+   * intent names. When the store decides the edit, the edit adds its own dot to `made`.
    */
   #editFor(
     intent: Intent,
     index: number,
-    order: Order,
-    results: OrderResults,
+    forwarded: ForwardedWrite,
+    results: ForwardedWriteResults,
     values: ShownValues | undefined,
     made: Progress,
   ): Edit {
     const finalOf = (dot: Dot): Dot | undefined => {
       if (!isProvisional(dot)) return undefined;
-      return batchNumberOf(dot) === order.number ? made.dotsByEdit[editIndexOf(dot)] : results.finalOf(dot);
+      return batchNumberOf(dot) === forwarded.number ? made.dotsByEdit[editIndexOf(dot)] : results.finalOf(dot);
     };
-    const eventsFor = (dot: Dot): readonly Dot[] => this.#eventsOfDependency(dot, order, results);
+    const eventsFor = (dot: Dot): readonly Dot[] => this.#eventsOfDependency(dot, forwarded, results);
     const edit = editOf(withDependencies(withReplaced(intent, finalOf), eventsFor));
     const confined = values?.confine(edit) ?? edit;
     const decide: Edit['decide'] = (entries, dot) => {
-      // A chunk of a document may replace an earlier edit of this order, which had no dot yet when `edit` was built.
+      // A chunk of a document may replace an earlier edit of this forwarded write, which had no dot yet when `edit` was
+      // built.
       const current = 'replaces' in intent ? editOf(withReplaced(intent, finalOf)) : confined;
       const decision = current.decide(entries, dot);
       // Only the first decision that changes the record is noted.
@@ -298,20 +322,28 @@ export class Orders {
     return { ...edit, decide };
   }
 
-  /** Returns the events that a dot in `dependsOn` stands for. Throws `WriteRefused` if their order was rejected. */
-  #eventsOfDependency(dot: Dot, { number, oldest = 0 }: Order, results: OrderResults): readonly Dot[] {
+  /**
+   * Returns the events that a dot in `dependsOn` stands for. Throws `WriteRefused` if their forwarded write was
+   * rejected.
+   */
+  #eventsOfDependency(
+    dot: Dot,
+    { number, oldest = 0 }: ForwardedWrite,
+    results: ForwardedWriteResults,
+  ): readonly Dot[] {
     // A former leader may have given out a real dot in a commit that failed. Nothing can depend on that event.
     if (!isProvisional(dot)) return this.#engine.clock.has(dot.actor, dot.n) ? [dot] : [];
     const earlierNumber = batchNumberOf(dot);
-    // Only the orders from `oldest` up to the one before this order are sure to have a result.
+    // Only the forwarded writes from `oldest` up to the one before this write are sure to have a result.
     if (earlierNumber < oldest || earlierNumber >= number) return [];
     const result = results.of(earlierNumber);
     if (result === undefined || result.error !== undefined)
       throw new HearsayError('WriteRefused', 'The write depends on an earlier one that was rejected.');
     const final = results.finalOf(dot);
-    // If the edit has got no dot, the first event of each run stands for the earlier order.
+    // If the edit has got no dot, the first event of each run stands for the earlier forwarded write.
     const own = final === undefined ? (result.runs ?? []).map(([actor, n]) => ({ actor, n })) : [final];
-    // The earlier order may have skipped what another tab had done already. This order then depends on that tab's write too.
+    // The earlier forwarded write may have skipped what another tab had done already. This write then depends on that
+    // tab's write too.
     const hasSkipped = final === undefined || result.events?.includes(0) === true;
     return hasSkipped ? [...own, ...dotsOfRuns(result.earlier?.runs ?? [])] : own;
   }
@@ -327,16 +359,18 @@ export class Orders {
     return latest;
   }
 
-  /** Writes an order that removes a prefix. Values that have arrived there since the tab made the order stay. */
+  /**
+   * Applies a forwarded write that removes a prefix. Values that have arrived there since the tab made the write stay.
+   */
   #removeUnder(
-    { number, shown }: Order,
+    { number, shown }: ForwardedWrite,
     prefix: Path,
     values: ShownValues | undefined,
     writeOptions: ResolvedWriteOptions,
   ): Written {
     const host = this.#host;
     const removals = removalsUnder(host, prefix);
-    // An operation id covers one batch, so an order that has one is not split.
+    // An operation id covers one batch, so a forwarded write that has one is not split.
     const batchSize = writeOptions.operationId === undefined ? SLICE_RECORDS : Number.POSITIVE_INFINITY;
     const entriesAt = (path: Path): readonly Entry[] => this.#engine.read(path).entries;
     const wasShown = (path: Path, entry: Entry): boolean => values === undefined || values.has(path, entry);
@@ -356,7 +390,7 @@ export class Orders {
     const firstShownPath = shown?.paths?.[0];
     if (edits.length === 0 && firstShownPath !== undefined) edits.push({ path: firstShownPath, decide: () => null });
     const writes: Write[] = [];
-    // Even an order without edits makes one write, which waits for the order's quorum.
+    // Even a forwarded write without edits makes one write to the store, which waits for the requested quorum.
     do {
       const batch = edits.splice(0, batchSize);
       const write = host.write(batch, writeOptions);
@@ -368,10 +402,10 @@ export class Orders {
   // ---------------------------------------------------------------- marks and results
 
   /** Returns a tab's results, which it reads from the store on first use. */
-  #loadResults(tab: string): OrderResults {
+  #loadResults(tab: string): ForwardedWriteResults {
     const loaded = this.#resultsByTab.get(tab);
     if (loaded !== undefined) return loaded;
-    const results = new OrderResults(this.#engine.store, tab, () => this.#marks.get(tab) ?? 0);
+    const results = new ForwardedWriteResults(this.#engine.store, tab, () => this.#marks.get(tab) ?? 0);
     this.#resultsByTab.set(tab, results);
     return results;
   }
@@ -386,7 +420,9 @@ export class Orders {
     for (const idleTab of tabs.slice(0, -TABS_MAX)) this.forget(idleTab);
   }
 
-  /** Removes a tab's mark. The tab's stored results are deleted when the next order of any tab is recorded. */
+  /**
+   * Removes a tab's mark. The tab's stored results are deleted when the next forwarded write of any tab is recorded.
+   */
   forget(tab: string): void {
     if (this.#marks.get(tab) !== undefined) this.#marks.set(tab, undefined);
     this.#resultsByTab.delete(tab);

@@ -1,16 +1,19 @@
-/** The dots under which a tab's reads show one of its orders: first provisional ones, then those from the leader. */
+/**
+ * The dots under which a tab's reads show one of its forwarded writes: first provisional ones, then those from the
+ * leader.
+ */
 import { type Clock, clockOf } from '../../../crdts/causality/clock.ts';
 import type { Dot } from '../../../crdts/causality/dot.ts';
 import type { BatchNames } from '../../runtime/node/write.ts';
 import { provisionalDot } from '../../api/store/space/provisional.ts';
 
-/** What the mirror has of an order. It has that before the leader's answer arrives. */
+/** What the mirror has of a forwarded write. It has that before the leader's answer arrives. */
 export interface Stored {
   dots(): readonly Dot[] | undefined;
   time(): number | undefined;
 }
 
-export class OrderNames implements BatchNames {
+export class ForwardedWriteNames implements BatchNames {
   readonly #first: Dot;
   readonly #editCount: number;
   #stored: Stored | undefined;

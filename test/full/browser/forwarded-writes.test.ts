@@ -13,9 +13,9 @@ import { Election } from '../../../src/browser/tabs/election.ts';
 import { nameInSpace } from '../../../src/browser/spaces/space-names.ts';
 import { writtenKeyOf } from '../../../src/browser/spaces/written-mark.ts';
 import { CRASHED_MS, TabWork } from '../../../src/browser/status/tab-work.ts';
-import { OrderResults, resultKeysExcept } from '../../../src/browser/orders/order-results.ts';
-import { intentOf } from '../../../src/browser/orders/intent.ts';
-import { type Done, leaderChannel, type Order, tabChannel } from '../../../src/browser/tabs/tabs.ts';
+import { ForwardedWriteResults, resultKeysExcept } from '../../../src/browser/forwarded-writes/results.ts';
+import { intentOf } from '../../../src/browser/forwarded-writes/intent.ts';
+import { type Done, leaderChannel, type ForwardedWrite, tabChannel } from '../../../src/browser/tabs/tabs.ts';
 import { generateKey, issueToken, type OpenOptions, type Store } from '../../../src/index.ts';
 import { openIndexedDb } from '../../../src/platform/storage/indexeddb/indexeddb.ts';
 import { excuse } from '../../support/test-app/excuses.ts';
@@ -137,7 +137,7 @@ describe('after the leader has closed without answering', () => {
     const { follower, ofFollower } = await setUp();
     ofFollower.lost = 'orders';
     const write = follower.register('a').set(1);
-    // A leader of 0.2.0 answers a repeated order like this.
+    // A leader of 0.2.0 answers a repeated write like this.
     const name = `orders ${count}`;
     const channel = leaderChannel(name, ({ tab }) =>
       channel.send({ type: 'done', leader: 'old', tab, done: [{ number: 1, isRepeated: true }] }),
@@ -165,7 +165,7 @@ test.each(['answers', 'closes without answering'])(
 );
 
 describe("a follower's removal that has not seen the leader's writes", () => {
-  /** The tabs are offline until `validate` is called, so no verdict overtakes an order. */
+  /** The tabs are offline until `validate` is called, so no verdict overtakes a forwarded write. */
   async function lagging(prepare: (leader: Store) => unknown, name = `orders ${++count}`) {
     const { member } = await setUp();
     const [leader] = await newTab({ name });
@@ -270,9 +270,12 @@ test.each([
 
 test("a write behind one with unknown dots replaces that one, but not another device's value", async () => {
   const { member, leader, follower, ofFollower } = await setUp();
-  const { put } = Object.getOwnPropertyDescriptors(OrderResults.prototype);
+  const { put } = Object.getOwnPropertyDescriptors(ForwardedWriteResults.prototype);
   // A leader of 0.2.0 stores no dots.
-  const spy = vi.spyOn(OrderResults.prototype, 'put').mockImplementation(function (this: OrderResults, result) {
+  const spy = vi.spyOn(ForwardedWriteResults.prototype, 'put').mockImplementation(function (
+    this: ForwardedWriteResults,
+    result,
+  ) {
     put.value?.call(this, result.number === 1 ? { number: 1 } : result);
   });
   later(() => spy.mockRestore());
@@ -425,15 +428,15 @@ test('the writes of a leader that has lost the store keep their identity and dep
   expect(leader.register('first').conflicts()).toEqual([1]);
 });
 
-test('an order of an earlier release replaces what the leader has, and gets its dots when it is repeated', async () => {
+test('a forwarded write of an earlier release replaces what the leader has, and gets its dots when it is repeated', async () => {
   const { name, leader } = await setUp();
   await leader.register('first').set(0);
   const answers: Done[] = [];
   const channel = tabChannel(name, (message) => message.type === 'done' && answers.push(...message.done));
   later(() => channel.close());
   const what = [intentOf(setRegister(recordOf(leader, 'first')[0], 1, 0))];
-  const order: Order = { number: 1, what, w: undefined, timeoutMs: undefined, operationId: undefined };
-  channel.send({ type: 'write', tab: 'oldtab', orders: [order, order] });
+  const forwarded: ForwardedWrite = { number: 1, what, w: undefined, timeoutMs: undefined, operationId: undefined };
+  channel.send({ type: 'write', tab: 'oldtab', orders: [forwarded, forwarded] });
   await until(() => answers.length === 2);
   const { actor, n } = entryOf(leader, 'first');
   for (const answer of answers) expect(answer).toMatchObject({ dots: [{ actor, n }] });
