@@ -19,7 +19,8 @@
  *
  * Some timestamps in 1970 are reserved for the values that nobody has entered (origin.ts). Being early, they also lose
  * on releases that know no ranks. A clock that was never set passes through that year, so only the counts from 500 to
- * 999 of each millisecond are reserved, and clocks skip those. They are numbered as *slots*, which hold milliseconds:
+ * 999 of each millisecond are reserved, and clocks skip those. The reserved timestamps are numbered, and the *index* of
+ * each encodes a time in milliseconds:
  *
  *     DEFAULT     2^42 − 1 − the time of the insert     so a second insert changes nothing
  *     RESTORED    2^42 + the time of the original       so restores keep the order of their originals
@@ -46,21 +47,21 @@ export const DEFAULT = 1;
 export const RESTORED = 2;
 export const ENTERED = 3;
 
-/** The slots of one rank. Milliseconds fit until 2109. */
+/** The number of indexes of one rank. Milliseconds fit until 2109. */
 const RANGE = 2 ** 42;
-/** The slots in one millisecond: its upper half. */
+/** The reserved timestamps in one millisecond: its upper half. */
 const HALF = 500;
-/** The millisecond of the first slot. */
+/** The millisecond of index 0. */
 const START_MS = 4e9;
 
-const timeAt = (slot: number): Timestamp => (START_MS + Math.floor(slot / HALF)) * 1000 + HALF + (slot % HALF);
+const timeAt = (index: number): Timestamp => (START_MS + Math.floor(index / HALF)) * 1000 + HALF + (index % HALF);
 
-const slotOf = (time: Timestamp): number => (Math.floor(time / 1000) - START_MS) * HALF + (time % HALF);
+const indexOf = (time: Timestamp): number => (Math.floor(time / 1000) - START_MS) * HALF + (time % HALF);
 
-const [FIRST_DEFAULT, FIRST_RESTORED, SLOTS_END] = [timeAt(0), timeAt(RANGE), timeAt(2 * RANGE)];
+const [FIRST_DEFAULT, FIRST_RESTORED, RESERVED_END] = [timeAt(0), timeAt(RANGE), timeAt(2 * RANGE)];
 
 export function rankOf(time: Timestamp): number {
-  if (time >= SLOTS_END || time < FIRST_DEFAULT || time % 1000 < HALF) return ENTERED;
+  if (time >= RESERVED_END || time < FIRST_DEFAULT || time % 1000 < HALF) return ENTERED;
   return time < FIRST_RESTORED ? DEFAULT : RESTORED;
 }
 
@@ -110,5 +111,5 @@ export class HybridTime {
 export function wallMsOf(time: Timestamp): number {
   const rank = rankOf(time);
   if (rank === ENTERED) return Math.floor(time / 1000);
-  return rank === RESTORED ? slotOf(time) - RANGE : RANGE - 1 - slotOf(time);
+  return rank === RESTORED ? indexOf(time) - RANGE : RANGE - 1 - indexOf(time);
 }

@@ -1,12 +1,12 @@
 /**
  * Builds and recognises the paths at which a Yjs or Automerge document is stored. A document is a set of *chunks*, each
  * holding some of its changes as bytes (document-log.ts). The key or field that holds the document is a map. Each chunk
- * is in a field of that map, named after the chunk's writer and a reusable *slot* number. The map may have other fields
- * too.
+ * is in a field of that map, a *chunk field*, named after the chunk's writer and a reusable number. The map may have
+ * other fields too.
  *
  * The examples use the notation of path.ts, where `m` is a map and `r` a register:
  *
- *     text(note) m text(~doc:yjs:a0K3x9f2Qca0.7) r      a chunk of the Yjs document "note", in one writer's slot 7
+ *     text(note) m text(~doc:yjs:a0K3x9f2Qca0.7) r      a chunk of the Yjs document "note", in one writer's field 7
  *     text(note) m text(~doc:yjs:~root) r               its *root marker*, which stays until the document is deleted
  */
 import { fieldPrefix, type Path, typed } from '../encoding/path.ts';
@@ -20,14 +20,14 @@ const MARK = `0${CHUNKS}`;
 /** Returns the path prefix of all chunks of the document of this kind. `map` is the path of the map that holds it. */
 export const chunksPrefix = (map: Path, kind: string): Path => `${map}${MARK}${kind}:`;
 
-/** Returns the path of one slot. `writer` must be unique to the writer. */
-export const slotPath = (map: Path, kind: string, writer: string, slot: number): Path =>
-  typed(fieldPrefix(map, `${CHUNKS}${kind}:${writer}.${slot.toString(36)}`), 'register');
+/** Returns the path of one chunk field. `writer` must be unique to the writer. */
+export const chunkFieldPath = (map: Path, kind: string, writer: string, number: number): Path =>
+  typed(fieldPrefix(map, `${CHUNKS}${kind}:${writer}.${number.toString(36)}`), 'register');
 
 /** Adds to a writer's name the timestamp of the latest refusal that it knows (src/core/replica/rules/validation/document-barriers.ts). */
 export const writerAfter = (writer: string, refusalTime: number): string => `${writer}@${refusalTime.toString(36)}`;
 
-/** Returns that timestamp from the path of a slot, or null if its writer gave none. */
+/** Returns that timestamp from the path of a chunk field, or null if its writer gave none. */
 export function refusalTimeAt(path: Path): number | null {
   const digits = /@([0-9a-z]{1,11})\.[0-9a-z]+$/.exec(path.slice(0, -2))?.[1];
   return digits === undefined ? null : Number.parseInt(digits, 36);

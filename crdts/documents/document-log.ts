@@ -7,15 +7,23 @@
  *                     └──────────────── replace ───────────┘ ──▶ [current state]
  *
  * A change costs only its own bytes, on disk and on the wire, regardless of the document's size. Each chunk is stored
- * at a numbered path, a *slot* (chunk-path.ts). A writer reuses a slot once its chunk has been replaced, so a
- * long-lived document leaves no more garbage than a new one.
+ * in a numbered field of a map, a *chunk field* (chunk-path.ts). A writer reuses a field once its chunk has been
+ * replaced, so a long-lived document leaves no more garbage than a new one.
  *
  * Invariant: a chunk is read complete and unmodified, or not at all. `replace` removes only the chunks passed to it,
  * and keeps those that arrived in the meantime.
  */
 import { Reader, Writer } from '../encoding/bytes.ts';
 import { addToGroup } from '../ordered/groups.ts';
-import { chunksPrefix, isMarker, kindOfField, type Marker, markerPath, slotPath, writerAfter } from './chunk-path.ts';
+import {
+  chunksPrefix,
+  isMarker,
+  kindOfField,
+  type Marker,
+  markerPath,
+  chunkFieldPath,
+  writerAfter,
+} from './chunk-path.ts';
 import type { Actor, Dot } from '../causality/dot.ts';
 import { HearsayError } from '../errors/error.ts';
 import { type Host, Place } from '../handles/handles.ts';
@@ -74,13 +82,13 @@ export class DocumentLog<W> {
   readonly #host: Host<W>;
   readonly #map: Path;
   readonly #start: Path;
-  /** Prefix of this log's slot names. No two logs write to the same slot. */
+  /** Prefix of the names of this log's chunk fields. No two logs write to the same field. */
   #writer = '';
-  /** The slots before this one were occupied when last checked. */
-  #slot = 0;
+  /** The chunk fields before this one were occupied when last checked. */
+  #fieldNumber = 0;
   /** The paths of the most recently written change. */
   written: readonly Path[] = [];
-  /** If set, the names of new slots carry it. See `writerAfter`. */
+  /** If set, the names of new chunk fields carry it. See `writerAfter`. */
   refusalTime: number | undefined;
   /** Members refuse new chunks if one of these events was refused. See `Edit.dependsOn`. */
   dependsOn: readonly Dot[] = [];
@@ -113,13 +121,15 @@ export class DocumentLog<W> {
     return true;
   }
 
-  /** Yields the path of each of these map fields that is a slot of this log, with the names of the parts in it. */
+  /**
+   * Yields the path of each of these map fields that is a chunk field of this log, with the names of the parts in it.
+   */
   *partsIn(fields: Iterable<string>): Generator<readonly [Path, readonly string[]]> {
     for (const [path, entries] of this.#records(fields))
       yield [path, liveEntries(entries, 0).map(({ actor, n }) => actor + n)];
   }
 
-  /** Yields the events in the slots of all other writers. */
+  /** Yields the events in the chunk fields of all other writers. */
   *eventsOfOthers(): Generator<Entry> {
     const own = this.#writer === '' ? [] : ['.', '@'].map((end) => this.#start + this.#writer + end);
     for (const [path, entries] of this.#records(undefined))
@@ -166,15 +176,15 @@ export class DocumentLog<W> {
     const names = new Map<Path, Set<string>>();
     for (const { parts } of read) {
       for (const { path, name } of parts) {
-        const inSlot = names.get(path);
-        if (inSlot === undefined) names.set(path, new Set([name]));
-        else inSlot.add(name);
+        const inField = names.get(path);
+        if (inField === undefined) names.set(path, new Set([name]));
+        else inField.add(name);
       }
     }
     const edits = this.#additions(bytes, markers);
     for (const [path, replaced] of names) edits.push(replaceChunks(path, replaced));
-    // The replaced slots can be reused.
-    this.#slot = 0;
+    // The replaced chunk fields can be reused.
+    this.#fieldNumber = 0;
     return this.#host.write(edits);
   }
 
@@ -186,21 +196,21 @@ export class DocumentLog<W> {
       writer.varint(bytes.length);
       if (count > 1) writer.varint(index);
       writer.bytes(bytes.subarray(index * PART_BYTES, (index + 1) * PART_BYTES));
-      const edit = addChunk(this.#freeSlot(), writer.finish());
+      const edit = addChunk(this.#freeChunkField(), writer.finish());
       return index === 0 && this.dependsOn.length > 0 ? { ...edit, dependsOn: this.dependsOn } : edit;
     });
     this.written = edits.map(({ path }) => path);
     return [...markers.map((marker) => this.#marking(marker)), ...edits];
   }
 
-  /** Returns this log's next empty slot. */
-  #freeSlot(): Path {
+  /** Returns this log's next empty chunk field. */
+  #freeChunkField(): Path {
     const { positions } = this.#host;
     if (positions === undefined) throw new HearsayError('StorageReadOnly', 'This document is read-only.', {});
     this.#writer ||= positions.between(null, null);
     const name = this.refusalTime === undefined ? this.#writer : writerAfter(this.#writer, this.refusalTime);
     for (;;) {
-      const path = slotPath(this.#map, this.kind, name, this.#slot++);
+      const path = chunkFieldPath(this.#map, this.kind, name, this.#fieldNumber++);
       if (liveEntries(this.#host.entries(path), 0).length === 0) return path;
     }
   }
@@ -228,7 +238,7 @@ function* chunksIn(
   }
 }
 
-/** Returns the changes in these payloads of slots, which are in no log. Skips chunks that are incomplete. */
+/** Returns the changes in these payloads of chunk fields, which are in no log. Skips chunks that are incomplete. */
 export function chunksAmong(payloads: readonly Uint8Array[]): Uint8Array[] {
   const entries = payloads.map(
     (body, n): Entry => ({ actor: '' as Actor, n, time: 0, kind: 'live', expires: 0, body }),

@@ -5,7 +5,7 @@
  *
  * There are two kinds of entry, told apart by the first letter of their key:
  *
- *     i   a group, such as dots 16 … 31 → for each dot held: its slot in the group (0–15), path length and path
+ *     i   a group, such as dots 16 … 31 → for each dot held: its place in the group (0–15), path length and path
  *     d   a single dot → its path; used for long paths, and for all paths in stores of format 2 and earlier
  *
  * Changes to a group collect in memory until `save`, which writes the group once.
@@ -33,16 +33,16 @@ const CHANGED_MAX = 2 ** 15;
 
 const PATH: ValueCodec<Path> = { encode: fromByteString, decode: toByteString };
 const NO_DOTS = new Uint8Array(0);
-/** In memory, overwrites the slot number of a deleted dot. */
+/** In memory, overwrites the place of a deleted dot. */
 const GONE = 0xff;
 
 const placeOf = (key: Key): number => key.charCodeAt(key.length - 1) & (GROUP_DOTS - 1);
-/** Returns the key of the dot at slot `place` in the same group. For '', returns a key below all others. */
+/** Returns the key of the dot at `place` in the same group. For '', returns a key below all others. */
 const keyAt = (key: Key, place: number): Key =>
   key.slice(0, -1) + String.fromCharCode((key.charCodeAt(key.length - 1) & -GROUP_DOTS) + place);
 
 /**
- * Returns the offset in `group` of the dot at slot `place`, or the group's end if it is absent. The path starts two
+ * Returns the offset in `group` of the dot at `place`, or the group's end if it is absent. The path starts two
  * bytes later.
  */
 function find(group: Uint8Array, place: number): number {

@@ -335,16 +335,16 @@ export class ListHandle<W, T extends Storable<T>, Item extends ItemLike<T>> {
     const note = (name: string, value: Value): number =>
       edits.push(setRegister(registerIn(this.#order.to, name), value, 0));
     const [next] = this.#order.movesOf(RING);
-    let slot = typeof next === 'number' ? next >>> 0 : 0;
+    let ringIndex = typeof next === 'number' ? next >>> 0 : 0;
     for (const id of moved.slice(0, DELETED_MOVES_MAX)) {
-      const name = RING + (slot++ % DELETED_MOVES_MAX);
-      // Replicas that deleted concurrently have written to the same slot, so it may have several ids.
+      const name = RING + (ringIndex++ % DELETED_MOVES_MAX);
+      // Replicas that deleted concurrently have written to the same register, so it may have several ids.
       for (const old of this.#order.movesOf(name))
         if (typeof old === 'string' && isPosition(old) && !deleted.has(old) && !this.#order.has(old))
           edits.push(...this.#removeMove(old));
       note(name, id);
     }
-    note(RING, slot);
+    note(RING, ringIndex);
     return edits;
   }
 

@@ -33,7 +33,7 @@ import { BodyReader, invalidRequest, segmentsOf } from './request.ts';
 import type { Body, Context, Headers } from './route.ts';
 import { isOfApi } from './routes.ts';
 import { refuse, send } from './server/sending.ts';
-import { type Slot, ANONYMOUS } from './server/slots.ts';
+import { type RequestPermit, ANONYMOUS } from './server/permits.ts';
 import { uploadOf } from './server/uploads.ts';
 import { NotRun } from './spaces/dispatch.ts';
 import { type Received, readRequest, readUpload, writeFailure, writeReply } from './spaces/forwarded.ts';
@@ -105,8 +105,8 @@ export interface Api {
    */
   ask(asked: Asked): Promise<Reply>;
   /**
-   * Like `ask`, but for a remote client's GET, with all checks and limits. The request holds its slot until the signal
-   * is aborted. An event stream ends when its token expires or is revoked, or when the API closes.
+   * Like `ask`, but for a remote client's GET, with all checks and limits. The request holds its permit until the
+   * signal is aborted. An event stream ends when its token expires or is revoked, or when the API closes.
    */
   askFor(upgraded: Upgraded): Promise<Reply>;
   /** Answers the request that another member forwards over this channel. Never throws. */
@@ -145,14 +145,14 @@ export function createApi(store: ApiStore, options: ApiOptions = {}): Api {
     userTokens: options.userTokens,
     oidc: options.oidc,
   });
-  const { slots } = pipeline;
+  const { permits } = pipeline;
   const bodies = new BodyReader();
   const inProgress = new Set<Promise<void>>();
   meter?.attach({
-    inProgress: () => slots.count('request'),
-    streams: () => slots.count('stream'),
+    inProgress: () => permits.count('request'),
+    streams: () => permits.count('stream'),
     bodyBytes: () => bodies.bytes,
-    unreadBytes: () => slots.unread.used,
+    unreadBytes: () => permits.unread.used,
   });
 
   // ---------------------------------------------------------------- over HTTP
@@ -192,10 +192,11 @@ export function createApi(store: ApiStore, options: ApiOptions = {}): Api {
       requestId,
       traceparent: traceparentOf(headers),
       beginMs,
-      body: (bytesMax) => bodies.read(request, (visit.slot as Slot).user, () => response.writeContinue(), bytesMax),
+      body: (bytesMax) =>
+        bodies.read(request, (visit.permit as RequestPermit).user, () => response.writeContinue(), bytesMax),
       upload: () => uploadOf(request, visit.signal(), () => response.writeContinue()),
-      signal: () => signalOf(visit.slot as Slot, response),
-      onAbort: (callback) => onAbortOrClose(visit.slot as Slot, response, callback),
+      signal: () => signalOf(visit.permit as RequestPermit, response),
+      onAbort: (callback) => onAbortOrClose(visit.permit as RequestPermit, response, callback),
       turn: turn.ready,
       responseHeaders: { 'x-request-id': requestId, ...corsHeaders(request, corsFor(pages)) },
     };
@@ -205,7 +206,7 @@ export function createApi(store: ApiStore, options: ApiOptions = {}): Api {
     } catch (error) {
       code = error instanceof HearsayError ? error.code : 'Internal';
       note(visit, error);
-      await refuse(request, response, error, visit.responseHeaders, slots.unread, visit.slot?.user ?? ANONYMOUS);
+      await refuse(request, response, error, visit.responseHeaders, permits.unread, visit.permit?.user ?? ANONYMOUS);
     } finally {
       answered(visit, response.headersSent ? response.statusCode : null, code);
     }
@@ -230,9 +231,9 @@ export function createApi(store: ApiStore, options: ApiOptions = {}): Api {
     try {
       const reply = await pipeline.answer(visit);
       const headers = { ...reply.headers, ...visit.responseHeaders };
-      await send(response, { ...reply, headers }, visit.slot as Slot, slots.unread);
+      await send(response, { ...reply, headers }, visit.permit as RequestPermit, permits.unread);
     } finally {
-      if (visit.slot !== undefined) slots.end(visit.slot);
+      if (visit.permit !== undefined) permits.end(visit.permit);
     }
   }
 
@@ -262,21 +263,21 @@ export function createApi(store: ApiStore, options: ApiOptions = {}): Api {
       traceparent: traceparentOf(headers),
       beginMs: performance.now(),
       body: () => ({ json: {} }),
-      signal: () => (visit.slot as Slot).controller.signal,
+      signal: () => (visit.permit as RequestPermit).controller.signal,
       responseHeaders: {},
     };
     const leave = (): void => {
-      if (visit.slot === undefined) return;
-      slots.end(visit.slot);
-      visit.slot.abort();
+      if (visit.permit === undefined) return;
+      permits.end(visit.permit);
+      visit.permit.abort();
     };
     try {
       signal.throwIfAborted();
-      // The pipeline takes a slot before its first wait, so `leave` always finds the slot.
+      // The pipeline takes a permit before its first wait, so `leave` always finds the permit.
       signal.addEventListener('abort', leave, { once: true });
-      return { ...(await pipeline.answer(visit)), user: visit.slot?.user };
+      return { ...(await pipeline.answer(visit)), user: visit.permit?.user };
     } catch (error) {
-      if (visit.slot !== undefined) slots.end(visit.slot);
+      if (visit.permit !== undefined) permits.end(visit.permit);
       note(visit, error);
       return refusalOf(error);
     }
@@ -341,16 +342,16 @@ export function createApi(store: ApiStore, options: ApiOptions = {}): Api {
       beginMs: performance.now(),
       body: () => body ?? { json: {} },
       upload: () => readUpload(pipe, visit.signal()),
-      signal: () => (visit.slot as Slot).controller.signal,
+      signal: () => (visit.permit as RequestPermit).controller.signal,
       responseHeaders: {},
     };
     if (pipe.closedAs !== undefined) return NOT_RUN;
-    // The pipeline takes a slot before its first wait.
-    pipe.onClose = () => visit.slot?.abort(closing());
+    // The pipeline takes a permit before its first wait.
+    pipe.onClose = () => visit.permit?.abort(closing());
     let [status, code]: [number, string | null] = [200, null];
     try {
       const reply = await pipeline.answer(visit);
-      const { controller } = visit.slot as Slot;
+      const { controller } = visit.permit as RequestPermit;
       await writeReply(pipe, { ...reply, headers: { ...reply.headers, ...visit.responseHeaders } }, controller);
     } catch (error) {
       ({ status, code } = problemOf(error));
@@ -358,8 +359,8 @@ export function createApi(store: ApiStore, options: ApiOptions = {}): Api {
       note(visit, error);
       await writeFailure(pipe, error, visit.responseHeaders);
     } finally {
-      if (visit.slot !== undefined) slots.end(visit.slot);
-      visit.slot?.abort(closing());
+      if (visit.permit !== undefined) permits.end(visit.permit);
+      visit.permit?.abort(closing());
       endSpan(visit.span ?? null, status, code);
       const route = visit.route?.path ?? null;
       logger?.debug({ ...logFieldsOf(visit), method, route, status, code }, 'forwarded request completed');
@@ -390,16 +391,20 @@ const spacesOfMember = ({ spaces }: ApiStore): ApiSpaces | undefined =>
 const RESPONSE_CLOSED = closing();
 
 /** Returns the signal that cancels waits for other members when the client disconnects or the node shuts down. */
-function signalOf(slot: Slot, response: ServerResponse): AbortSignal {
-  response.once('close', () => slot.abort(RESPONSE_CLOSED));
-  return slot.controller.signal;
+function signalOf(permit: RequestPermit, response: ServerResponse): AbortSignal {
+  response.once('close', () => permit.abort(RESPONSE_CLOSED));
+  return permit.controller.signal;
 }
 
 /** Like `signalOf`, for `Call.onAbort`. */
-function onAbortOrClose(slot: Slot, response: ServerResponse, callback: (reason: unknown) => void): () => void {
-  const closed = (): void => slot.abort(RESPONSE_CLOSED);
+function onAbortOrClose(
+  permit: RequestPermit,
+  response: ServerResponse,
+  callback: (reason: unknown) => void,
+): () => void {
+  const closed = (): void => permit.abort(RESPONSE_CLOSED);
   response.on('close', closed);
-  const stopListening = slot.onAbort(callback);
+  const stopListening = permit.onAbort(callback);
   return () => {
     response.off('close', closed);
     stopListening();

@@ -1,7 +1,7 @@
 /**
  * The steps that every request goes through, from any of the entry points in api.ts.
  *
- *     find the route ─▶ authenticate (callers.ts) ─▶ check permissions and query ─▶ take a slot (slots.ts)
+ *     find the route ─▶ authenticate (callers.ts) ─▶ check permissions and query ─▶ take a permit (permits.ts)
  *                                                                                      │
  *     handle, here or on a holder (spaces/dispatch.ts) ◀─ check headers and body ◀─────┘
  *
@@ -45,7 +45,7 @@ import type { Body, Call, Caller, Context, Headers, Route } from './route.ts';
 import { findRoute } from './routes.ts';
 import { spacesOf } from './routes/spaces.ts';
 import { answerInSpace } from './spaces/dispatch.ts';
-import { type Kind, Slot, Slots, ANONYMOUS } from './server/slots.ts';
+import { type Kind, RequestPermit, RequestPermits, ANONYMOUS } from './server/permits.ts';
 
 /** How long waits for other members may continue after the node starts closing. Most finish sooner. */
 const FINISH_MS = 1_000;
@@ -74,7 +74,7 @@ export interface Visit {
   readonly body: (bytesMax?: number) => SentBody | Promise<SentBody>;
   /** Streams the body, for a route with `hasUpload`. */
   readonly upload?: (() => AsyncIterable<Uint8Array>) | undefined;
-  /** Returns the signal that cancels waits. Only called after the request has a slot. */
+  /** Returns the signal that cancels waits. Only called after the request has a permit. */
   readonly signal: () => AbortSignal;
   /** Default: listens to `signal`. */
   readonly onAbort?: Call['onAbort'];
@@ -85,8 +85,8 @@ export interface Visit {
 
   route?: Route;
   span?: Span | null;
-  /** Must be returned to `slots` when the request ends. */
-  slot?: Slot;
+  /** Must be returned to `permits` when the request ends. */
+  permit?: RequestPermit;
 }
 
 /** An in-process caller passes parsed JSON. */
@@ -105,18 +105,19 @@ export interface PipelineParts
 }
 
 export class Pipeline {
-  readonly slots = new Slots();
+  readonly permits = new RequestPermits();
   readonly #parts: PipelineParts;
   readonly #context: Context;
-  /** The verified token of each slot. In a named space, the slot's own caller has only the rights there. */
-  readonly #tokens = new WeakMap<Slot, object>();
+  /** The verified token of each permit. In a named space, the permit's own caller has only the rights there. */
+  readonly #tokens = new WeakMap<RequestPermit, object>();
   #tokenTimer: NodeJS.Timeout | undefined;
   #isClosing = false;
 
   constructor(parts: PipelineParts) {
     this.#parts = parts;
     parts.admission.authority?.keyring.onChange(() => {
-      for (const slot of this.slots.all()) if (this.#hasKeyEnded(this.#tokens.get(slot))) slot.abort(keyEnded());
+      for (const permit of this.permits.all())
+        if (this.#hasKeyEnded(this.#tokens.get(permit))) permit.abort(keyEnded());
     });
     const { leave, metrics, invitations, userTokens, spaces } = parts;
     this.#context = {
@@ -148,9 +149,9 @@ export class Pipeline {
   }
 
   /** A stream is aborted without a reason, but the client of an upload still waits for one. */
-  #uploadFailed({ slot }: Visit, error: unknown): never {
-    if (slot === undefined || (error as Error | undefined)?.name !== 'AbortError') throw error;
-    if (!hasEnded(slot.caller, this.#parts.admission.authority)) throw closing();
+  #uploadFailed({ permit }: Visit, error: unknown): never {
+    if (permit === undefined || (error as Error | undefined)?.name !== 'AbortError') throw error;
+    if (!hasEnded(permit.caller, this.#parts.admission.authority)) throw closing();
     throw new HearsayError('TokenRefused', 'The token has expired or was revoked during the upload.');
   }
 
@@ -169,15 +170,15 @@ export class Pipeline {
     const query = new Query(target.query, route.query);
     checkPrefix(caller, route, part, query);
     if (listed !== undefined && (visit.request !== null || isForwarded)) this.#letIn(visit, route, caller);
-    if (known.token !== null && visit.slot !== undefined) this.#tokens.set(visit.slot, known.token);
-    if (route.isUserExport && caller.token?.user !== undefined) this.slots.holdExport(visit.slot as Slot);
+    if (known.token !== null && visit.permit !== undefined) this.#tokens.set(visit.permit, known.token);
+    if (route.isUserExport && caller.token?.user !== undefined) this.permits.holdExport(visit.permit as RequestPermit);
     if (visit.turn !== undefined) await this.#waitFor(visit.turn, visit);
-    const { headers, signal, requestId, traceparent, responseHeaders, slot } = visit;
+    const { headers, signal, requestId, traceparent, responseHeaders, permit } = visit;
     checkHeaders(headers, route.headers);
     const bytesMax = route.needs === 'nobody' ? (route.bodyBytesMax ?? ANONYMOUS_BODY_BYTES_MAX) : undefined;
     const sent = route.body && (await visit.body(bytesMax));
-    if (sent !== undefined && 'bytes' in sent && slot !== undefined) this.slots.holdBody(slot, sent.bytes.length);
-    const isKeyed = headers[OPERATION_HEADER] !== undefined && slot !== undefined;
+    if (sent !== undefined && 'bytes' in sent && permit !== undefined) this.permits.holdBody(permit, sent.bytes.length);
+    const isKeyed = headers[OPERATION_HEADER] !== undefined && permit !== undefined;
     if (isKeyed && this.#parts.hasStalledRecently?.() === true) await this.#dropIfAbandoned(visit);
     // `authorize` may have taken the right away while the body arrived.
     if (listed === undefined) signal().throwIfAborted();
@@ -211,7 +212,7 @@ export class Pipeline {
       context,
     };
     if (route.scope !== 'space' || space === undefined) return replyOf(await route.handle(call), mediaOf(route));
-    const request = { spaces: spacesOf(call), space, route, call, slot, isForwarded, hasRules, url };
+    const request = { spaces: spacesOf(call), space, route, call, permit, isForwarded, hasRules, url };
     return replyOf(await answerInSpace({ ...request, body: () => sent && rawOf(sent) }), mediaOf(route));
   }
 
@@ -223,16 +224,16 @@ export class Pipeline {
     return request === null ? (forwardedFor ?? OWNER) : callerOf(request, this.#parts.admission, bearer);
   }
 
-  /** Asks for the rights in a space that the token does not cover. The request has its slot while it waits. */
+  /** Asks for the rights in a space that the token does not cover. The request has its permit while it waits. */
   async #authorize(visit: Visit, route: Route, caller: Caller, space: string): Promise<Caller> {
     const spaces = this.#parts.spaces();
     if (spaces === undefined) throw spaceNotCovered(space);
     this.#letIn(visit, route, caller);
-    const slot = visit.slot as Slot;
-    const changed = (): void => slot.abort(rightsChanged(route, space));
+    const permit = visit.permit as RequestPermit;
+    const changed = (): void => permit.abort(rightsChanged(route, space));
     // The signal must exist before the wait, or it would miss a client that disconnects meanwhile.
     const isGone = visit.signal();
-    const follow = { signal: this.slots.lifeOf(slot), changed, isGainIgnored: true };
+    const follow = { signal: this.permits.lifeOf(permit), changed, isGainIgnored: true };
     const grant = await spaces.rights.grant(caller.token as Grant, space, follow);
     isGone.throwIfAborted();
     return callerAs(grant);
@@ -246,8 +247,10 @@ export class Pipeline {
     const kind: Kind = isStream ? 'stream' : 'request';
     // A stream that only reads can be resumed or repeated.
     const isRevocable = kind === 'stream' && route.method === 'GET';
-    visit.slot =
-      route.needs === 'nobody' ? new Slot(kind, caller, ANONYMOUS) : this.slots.take(kind, caller, isRevocable);
+    visit.permit =
+      route.needs === 'nobody'
+        ? new RequestPermit(kind, caller, ANONYMOUS)
+        : this.permits.take(kind, caller, isRevocable);
     if (kind === 'stream' && caller.token !== null) {
       this.#tokenTimer ??= setInterval(() => this.#endStreams(), TOKEN_CHECK_MS).unref();
     }
@@ -287,9 +290,9 @@ export class Pipeline {
   /** Ends streams whose token has expired or been revoked. */
   #endStreams(): void {
     let count = 0;
-    for (const slot of this.slots.all()) {
-      if (slot.kind !== 'stream' || slot.caller.token === null) continue;
-      if (hasEnded(slot.caller, this.#parts.admission.authority)) slot.abort();
+    for (const permit of this.permits.all()) {
+      if (permit.kind !== 'stream' || permit.caller.token === null) continue;
+      if (hasEnded(permit.caller, this.#parts.admission.authority)) permit.abort();
       else count++;
     }
     if (count > 0) return;
@@ -301,9 +304,9 @@ export class Pipeline {
   async close(inProgress: Iterable<Promise<void>>): Promise<void> {
     this.#isClosing = true;
     clearInterval(this.#tokenTimer);
-    for (const slot of this.slots.all()) if (slot.kind === 'stream') slot.abort();
+    for (const permit of this.permits.all()) if (permit.kind === 'stream') permit.abort();
     const timeout = setTimeout(() => {
-      for (const slot of this.slots.all()) slot.abort(closing());
+      for (const permit of this.permits.all()) permit.abort(closing());
     }, FINISH_MS);
     await Promise.all(inProgress);
     clearTimeout(timeout);

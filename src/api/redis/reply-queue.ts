@@ -2,7 +2,7 @@
 import { WAITING_BYTES_MAX, WAITING_REPLIES_MAX } from './limits.ts';
 import type { Bytes } from './replies.ts';
 
-interface Slot {
+interface QueuedReply {
   reply: Bytes;
   isReady: boolean;
   /** The size of the reply, and of the command if that is a write. */
@@ -10,7 +10,7 @@ interface Slot {
 }
 
 export class ReplyQueue {
-  readonly #slots: Slot[] = [];
+  readonly #queue: QueuedReply[] = [];
   #bytes = 0;
 
   get heldBytes(): number {
@@ -18,34 +18,34 @@ export class ReplyQueue {
   }
 
   get isEmpty(): boolean {
-    return this.#slots.length === 0;
+    return this.#queue.length === 0;
   }
 
   get isFull(): boolean {
-    return this.#slots.length >= WAITING_REPLIES_MAX || this.#bytes >= WAITING_BYTES_MAX;
+    return this.#queue.length >= WAITING_REPLIES_MAX || this.#bytes >= WAITING_BYTES_MAX;
   }
 
   add(reply: Bytes): void {
-    this.#slots.push({ reply, isReady: true, bytes: reply.length });
+    this.#queue.push({ reply, isReady: true, bytes: reply.length });
     this.#bytes += reply.length;
   }
 
   /** Adds the reply to a write. Returns the function that lets it go, or an error in its place. */
   hold(reply: Bytes, commandBytes: number): (error?: Bytes) => void {
-    const slot: Slot = { reply, isReady: false, bytes: reply.length + commandBytes };
-    this.#slots.push(slot);
-    this.#bytes += slot.bytes;
+    const queued: QueuedReply = { reply, isReady: false, bytes: reply.length + commandBytes };
+    this.#queue.push(queued);
+    this.#bytes += queued.bytes;
     return (error) => {
-      slot.reply = error ?? reply;
-      slot.isReady = true;
+      queued.reply = error ?? reply;
+      queued.isReady = true;
     };
   }
 
   /** Removes and returns all that can be sent. */
   takeReady(): Bytes {
     let ready = '';
-    while (this.#slots[0]?.isReady) {
-      const { reply, bytes } = this.#slots.shift()!;
+    while (this.#queue[0]?.isReady) {
+      const { reply, bytes } = this.#queue.shift()!;
       ready += reply;
       this.#bytes -= bytes;
     }

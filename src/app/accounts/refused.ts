@@ -159,7 +159,7 @@ function groupsOf(stored: readonly StoredRefusal[]): Groups {
   return result;
 }
 
-/** A member of an earlier release names no slot, and does not say what happened to the document. */
+/** A member of an earlier release names no chunk field, and does not say what happened to the document. */
 const isDocumentDelete = ({ slot, value, isDropped }: StoredRefusal): boolean =>
   slot !== '' && value.length === 0 && !isDropped;
 

@@ -40,7 +40,10 @@ export class KeeperChain {
   readonly #parts: ChainParts;
   /** Stands for this chain in `lastWriters`, which must not keep the document in memory. */
   readonly #id = {};
-  /** By slot: the latest part that the library has read. If an earlier chunk of its writer is refused, so is the latest. */
+  /**
+   * By chunk field: the latest part that the library has read. If an earlier chunk of its writer is refused, so is the
+   * latest.
+   */
   readonly #read = new Map<Path, string>();
   /** The latest durable write, followed by those that are on their way. */
   #writes: Write[] = [];

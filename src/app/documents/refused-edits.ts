@@ -39,7 +39,7 @@ export function onceCommitted(store: DocumentStore, then: () => void): void {
     .then(then, () => {});
 }
 
-const draftSlot = (kind: string): string => `~doc:${kind}:~draft`;
+const draftField = (kind: string): string => `~doc:${kind}:~draft`;
 
 export const isOfDocument = ({ key, fields, type }: StoredRefusal, document: string): boolean =>
   type === 'document' && key === document && fields.length === 0;
@@ -65,11 +65,11 @@ export function refusedChanges(store: DocumentStore, key: string, kind: string):
   const records = refusalsAt(store).list.filter(
     (each) => isOfDocument(each, key) && kindOfField(each.slot) === kind && each.value.length > 0,
   );
-  const isDraft = ({ slot }: StoredRefusal): boolean => slot === draftSlot(kind);
+  const isDraft = ({ slot }: StoredRefusal): boolean => slot === draftField(kind);
   const payloads = records.filter((each) => !isDraft(each)).map(({ value }) => value);
   const drafts = records.filter(isDraft).map(({ value }) => value);
   for (const { fields, value } of withheldOf(store, key, kind)) {
-    if (fields[0] === draftSlot(kind)) drafts.push(value as Uint8Array);
+    if (fields[0] === draftField(kind)) drafts.push(value as Uint8Array);
     else if (value !== undefined) payloads.push(encodeValue(value));
   }
   const refused = [...chunksAmong(payloads), ...drafts];
@@ -124,7 +124,7 @@ export class WithheldDraft {
     const entry = { actor, n, time: 0, kind: 'live', body: encodeValue(change), expires: 0 } as const;
     const writer = new Writer();
     writer.byte(FINAL);
-    writer.byteStringBlob(typed(fieldPrefix(typed(keyPrefix(this.#key), 'map'), draftSlot(this.#kind)), 'register'));
+    writer.byteStringBlob(typed(fieldPrefix(typed(keyPrefix(this.#key), 'map'), draftField(this.#kind)), 'register'));
     writeStoredRecord(writer, { entries: [entry], causalContext: null });
     const key = WITHHELD + keyOfDot(actor, n);
     const done = [this.#context.notes.forget(key, writer.finish()), this.remove()];
@@ -149,7 +149,7 @@ export class Draft {
 
   constructor(refusals: Refusals, key: string, kind: string, reason: string) {
     this.#refusals = refusals;
-    const place = { key, fields: [], type: 'document', slot: draftSlot(kind), element: NO_BYTES } as const;
+    const place = { key, fields: [], type: 'document', slot: draftField(kind), element: NO_BYTES } as const;
     this.#record = { ...place, isDropped: false, reason, batchSize: 1, batchCount: 0, missingCount: 0 };
   }
 

@@ -102,7 +102,7 @@ const BURST = 1 / 4;
 export class HeartbeatWindow {
   readonly #options: IntervalOptions;
   readonly #intervals: Uint32Array;
-  /** The number of slots in use, and the index of the next slot. */
+  /** The number of elements in use, and the index of the next element. */
   #count = 0;
   #at = 0;
   #sum = 0;

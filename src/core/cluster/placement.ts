@@ -18,9 +18,9 @@
  * n zones, all owners are in different zones. With fewer, they are spread as evenly as possible. As a consequence, a
  * zone's share may differ from its weight.
  *
- * Invariants (tested in test/quick/core/cluster/placement.test.ts): the order of members does not matter. Owners are distinct.
- * Adding a member replaces at most one owner per shard. Removing a member frees only its own slots. A member that owns
- * nothing has no effect.
+ * Invariants (tested in test/quick/core/cluster/placement.test.ts): the order of members does not matter. Owners are
+ * distinct. Adding a member replaces at most one owner per shard. Removing a member changes only the shards that it
+ * owned. A member that owns nothing has no effect.
  *
  * A shard here is a slot of spaces. src/core/spaces/owners.ts knows the members' weights and zones, and
  * src/core/spaces/hand-over.ts moves the data.

@@ -129,7 +129,7 @@ class Worker<T> {
   #claimsSingly = false;
   /** The turn in which it claims alone. A suspect takes it over. */
   #exclusive: Turn | undefined;
-  #onFreeSlot: (() => void) | undefined;
+  #onFreeCapacity: (() => void) | undefined;
 
   constructor(caller: Caller, task: Task, settings: Settings<T>) {
     this.#caller = caller;
@@ -145,8 +145,9 @@ class Worker<T> {
     while (!task.signal.aborted) {
       try {
         if (failures > 0) await task.backOff(failures, 100, 2000);
-        while (this.#freeSlots === 0) await task.race(new Promise<void>((resolve) => (this.#onFreeSlot = resolve)));
-        const count = Math.min(width, this.#freeSlots);
+        while (this.#freeCapacity === 0)
+          await task.race(new Promise<void>((resolve) => (this.#onFreeCapacity = resolve)));
+        const count = Math.min(width, this.#freeCapacity);
         width = 1;
         const emptyAt = await this.#claimInTurn(count);
         if (emptyAt === undefined) width = count * 2;
@@ -164,7 +165,7 @@ class Worker<T> {
     await Promise.all(this.#running);
   }
 
-  get #freeSlots(): number {
+  get #freeCapacity(): number {
     return this.#settings.concurrency - this.#running.size;
   }
 
@@ -231,7 +232,7 @@ class Worker<T> {
       running = this.#runJob(call, row).then(() => {
         this.#running.delete(running!);
         leave();
-        this.#onFreeSlot?.();
+        this.#onFreeCapacity?.();
       });
       this.#running.add(running);
       if (turn !== undefined) void this.#withinIsolation(running).then(() => turn.end());

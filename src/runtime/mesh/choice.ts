@@ -97,7 +97,7 @@ export class Choice {
       if (target.book.has('member') && !isNamed) this.#targets.withdraw(target, 'member');
     }
     if (added.length > 0) this.#replaceCount = 0;
-    // New members go first. They are more likely to exist than those that found no slot earlier.
+    // New members go first. They are more likely to exist than those that found no room earlier.
     const changed = [...this.#name(added, 1), ...this.#name(others, Number.POSITIVE_INFINITY)];
     this.choose();
     if (this.list.hasGivenUpAny) this.tryAdded(added);
@@ -126,7 +126,9 @@ export class Choice {
     });
   }
 
-  /** Returns the target of a node that has connected. Creates it if the node is a member that had no slot. */
+  /**
+   * Returns the target of a node that has connected. Creates it if the node is a member for which there was no room.
+   */
   connected(node: string): Target | undefined {
     const member = this.list.get(node);
     this.list.retry(node);

@@ -109,14 +109,14 @@ export class Dialler {
     target.phase = { type: 'waiting', atMs, timer };
   }
 
-  /** Tries the round's next address as soon as a slot is free. */
+  /** Tries the round's next address as soon as the limit on concurrent dials allows. */
   enqueue(target: Target): void {
     target.phase = { type: 'queued' };
     this.#queue.add(target);
     this.pump();
   }
 
-  /** Dials queued targets while slots are free. */
+  /** Dials queued targets while the limit on concurrent dials allows. */
   pump(): void {
     for (const target of this.#queue) {
       if (this.#diallingCount >= DIALS_MAX || this.#isStopped) return;
@@ -234,7 +234,7 @@ export class Dialler {
     this.pump();
   }
 
-  /** Ends the attempt, whatever its outcome. Call `pump` next to use the free slot. Idempotent. */
+  /** Ends the attempt, whatever its outcome. Call `pump` next to start another. Idempotent. */
   over(attempt: Attempt): void {
     if (attempt.isOver) return;
     attempt.isOver = true;

@@ -381,7 +381,7 @@ export class Mesh {
   #kick(target: Target): void {
     const { phase } = target;
     if (phase.type === 'idle') return this.#evaluate(target);
-    // The target may have stopped being doubtful, which gives it access to more dial slots.
+    // The target may have stopped being doubtful, which raises its limit on concurrent dials.
     if (phase.type === 'queued') return this.#dialler.pump();
     if (phase.type !== 'waiting') return;
     const atMs = Math.min(phase.atMs, this.#soonest(target));
@@ -536,7 +536,7 @@ export class Mesh {
   #moveJoin(join: Join, node: string): void {
     const { urls, target: from } = join;
     const rest = from.book.list('join').filter((each) => !urls.includes(each));
-    // Withdraw first, to free a slot.
+    // Withdraw first, to make room.
     if (rest.length === 0) this.#targets.withdraw(from, 'join');
     else from.book.set('join', rest);
     const to = this.#targets.of(node) ?? this.#targets.add(node);

@@ -114,7 +114,7 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     options: VOTING_TEAMS,
     seed: 3,
     replay: [13, 14, 15, 16, 17, 18, 19, 20],
-    patches: [['api/store/device/background', '(slot.tally?.unsent ?? 0) > 0', 'false']],
+    patches: [['api/store/device/background', '(managed.tally?.unsent ?? 0) > 0', 'false']],
   },
   {
     law: 'Law5',
@@ -158,7 +158,7 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     },
     seed: 5,
     replay: [1, 2, 3, 4, 5, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20],
-    patches: [['api/store/device/device-spaces', 'slot.mustSync = true', 'null']],
+    patches: [['api/store/device/device-spaces', 'managed.mustSync = true', 'null']],
   },
   {
     law: 'Law7',

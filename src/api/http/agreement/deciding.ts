@@ -25,7 +25,7 @@ const TIMEOUT_MS = 5_000;
 const RETRY_MS = 100;
 /** Proxies give up after about a minute. This also limits how long a revoked token keeps waiting. */
 export const WAIT_MS_MAX = 60_000;
-/** Waiting requests hold slots (slots.ts). They may take a quarter, so that ordinary requests are always served. */
+/** Waiting requests hold permits (permits.ts). They may take a quarter, so that ordinary requests are always served. */
 export const WAITING_MAX = 256;
 
 export const TIMEOUT_PARAMETER = {

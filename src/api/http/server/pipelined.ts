@@ -6,7 +6,7 @@
  *
  * Node gives a queued response no socket until its turn, so that response gets no `close` event if the client
  * disconnects. A request that waits for the event would hang, and would count against the limit on concurrent requests
- * (slots.ts) for ever. This file therefore emits the event itself.
+ * (permits.ts) for ever. This file therefore emits the event itself.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';

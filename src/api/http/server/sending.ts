@@ -2,15 +2,15 @@
  * Sends replies over HTTP connections.
  *
  * Invariants: a response that a client has not read yet takes memory, so its bytes count towards a limit
- * (`Slots.unread`). Shared buffers are exempt, because they stay in memory anyway. A response that fails midway
- * closes the connection, so it never looks complete.
+ * (`RequestPermits.unread`). Shared buffers are exempt, because they stay in memory anyway. A response that fails
+ * midway closes the connection, so it never looks complete.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { FairShare } from '../../../core/cluster/fair-share.ts';
 import { ended, streamBytes, streamEvents } from '../streams/events.ts';
 import { jsonText, type Reply, refusalOf } from '../reply.ts';
 import { discard } from '../request.ts';
-import { overloaded, type Slot, ANONYMOUS } from './slots.ts';
+import { overloaded, type RequestPermit, ANONYMOUS } from './permits.ts';
 
 /**
  * Resolves when the response has been sent in full or the client has disconnected. Throws `Overloaded` if there is no
@@ -19,18 +19,18 @@ import { overloaded, type Slot, ANONYMOUS } from './slots.ts';
 export async function send(
   response: ServerResponse,
   { status, headers, answer }: Reply,
-  slot: Slot,
+  permit: RequestPermit,
   unread: FairShare,
 ): Promise<void> {
-  if ('events' in answer) return streamEvents(answer.events, response, headers, slot.controller, slot.user);
-  if ('bytes' in answer) return streamBytes(answer.bytes, response, headers, slot.controller, status);
+  if ('events' in answer) return streamEvents(answer.events, response, headers, permit.controller, permit.user);
+  if ('bytes' in answer) return streamBytes(answer.bytes, response, headers, permit.controller, status);
   // Not counted: the shared buffer stays in memory whether or not the client reads it.
   if ('shared' in answer) return sendWhole(response, status, headers, answer.shared);
   const bytes = 'raw' in answer ? answer.raw : Buffer.from('text' in answer ? answer.text : jsonText(answer.json));
-  const claim = unread.claim(slot.user, () => disconnect(response));
+  const claim = unread.claim(permit.user, () => disconnect(response));
   if (!claim.take(bytes.length)) {
     // Another request may have had an effect, and a health check must not fail because of other strangers.
-    if (isRead(response.req) && slot.user !== ANONYMOUS) throw overloaded('unread responses');
+    if (isRead(response.req) && permit.user !== ANONYMOUS) throw overloaded('unread responses');
     claim.add(bytes.length);
   }
   await sendWhole(response, status, headers, bytes).finally(() => claim.release());

@@ -12,7 +12,7 @@ import { HearsayError } from '../../../../crdts/errors/error.ts';
 import type { SpaceUser } from '../../../runtime/spaces/open-spaces.ts';
 import type { ApiSpaces } from '../../types/api-spaces.ts';
 import { type Answer, isWrite, type Route } from '../route.ts';
-import type { Slot } from '../server/slots.ts';
+import type { RequestPermit } from '../server/permits.ts';
 import { type Forwarding, forward, spaceUnavailable } from './forwarding.ts';
 
 /** The interval at which a watch checks that this member still serves its space. */
@@ -20,7 +20,7 @@ const HOLDER_CHECK_MS = 1_000;
 
 export interface SpaceRequest extends Forwarding {
   /** Undefined for an in-process call. */
-  readonly slot: Slot | undefined;
+  readonly permit: RequestPermit | undefined;
   /** Whether another member has forwarded the request. */
   readonly isForwarded: boolean;
   /** Whether the store has write rules. */
@@ -66,11 +66,11 @@ function storeHint(request: SpaceRequest): Promise<Answer> {
 
 /** Keeps the space open until the handler has returned, or its stream has ended. */
 async function answerHere(request: SpaceRequest, isHint: boolean): Promise<Answer> {
-  const { spaces, space, route, call, slot } = request;
+  const { spaces, space, route, call, permit } = request;
   const outer = call.signal();
   const { token } = call.caller;
   const wait = { timeoutMs: call.query.number('timeoutMs'), signal: outer };
-  const opened = await spaces.open(space, wait, slot && spaceUserOf(slot, route));
+  const opened = await spaces.open(space, wait, permit && spaceUserOf(permit, route));
   const release = (): void => opened.release();
   // The space may have moved while the request waited for it. The copy here may then be empty.
   if (!isHint && !isServing(spaces, space)) {
@@ -100,11 +100,11 @@ async function answerHere(request: SpaceRequest, isHint: boolean): Promise<Answe
   }
 }
 
-function spaceUserOf(slot: Slot, route: Route): SpaceUser {
+function spaceUserOf(permit: RequestPermit, route: Route): SpaceUser {
   const text = 'The member needed the room of this space for another user. The write may have been applied.';
   const revoke = (reason: Error): void =>
-    slot.abort(isWrite(route) ? new HearsayError('OutcomeUnknown', text) : reason);
-  return { user: slot.user, revoke };
+    permit.abort(isWrite(route) ? new HearsayError('OutcomeUnknown', text) : reason);
+  return { user: permit.user, revoke };
 }
 
 /** False too if the space was deleted, spaces are off here, or the store has closed. Errors with `thrown` codes pass. */

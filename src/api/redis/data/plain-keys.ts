@@ -23,9 +23,9 @@ import { isCounterPath } from '../../../../crdts/engine/large-counters.ts';
 import type { Replica } from '../../../core/replica/replica.ts';
 
 /** Each filter takes 128 KiB. With 100,000 marks, it is wrong about one key in eleven. */
-const SLOT_BITS = 20;
+const HASH_BITS = 20;
 /** A deleted key keeps its mark. So after this many new marks of other types, all are cleared and the survey begins again. */
-const NEW_MARKS_MAX = 2 ** SLOT_BITS / 4;
+const NEW_MARKS_MAX = 2 ** HASH_BITS / 4;
 /** The records and KiB that a step of the survey reads. That costs about as much as three range reads. */
 const STEP_WORK = 32;
 
@@ -120,24 +120,24 @@ const isRegisterPath = (path: Path): boolean =>
 
 /** A Bloom filter of keys, with one hash. Any path of a key stands for the key. */
 class KeyFilter {
-  readonly #words = new Int32Array(2 ** SLOT_BITS / 32);
+  readonly #words = new Int32Array(2 ** HASH_BITS / 32);
 
   has(path: Path): boolean {
-    const slot = slotOf(path);
-    return (this.#words[slot >>> 5]! & (1 << (slot & 31))) !== 0;
+    const bit = bitOf(path);
+    return (this.#words[bit >>> 5]! & (1 << (bit & 31))) !== 0;
   }
 
   /** Returns false if the filter already seemed to have the key. */
   add(path: Path): boolean {
-    const slot = slotOf(path);
-    const before = this.#words[slot >>> 5]!;
-    return (this.#words[slot >>> 5] = before | (1 << (slot & 31))) !== before;
+    const bit = bitOf(path);
+    const before = this.#words[bit >>> 5]!;
+    return (this.#words[bit >>> 5] = before | (1 << (bit & 31))) !== before;
   }
 }
 
 /** FNV-1a of the key's name, with a final mix. */
-function slotOf(path: Path): number {
+function bitOf(path: Path): number {
   let hash = 0x811c9dc5;
   for (let at = 0, end = endOfName(path, 0); at < end; at++) hash = Math.imul(hash ^ path.charCodeAt(at), 0x01000193);
-  return Math.imul(hash ^ (hash >>> 15), 0x2c1b3c6d) >>> (32 - SLOT_BITS);
+  return Math.imul(hash ^ (hash >>> 15), 0x2c1b3c6d) >>> (32 - HASH_BITS);
 }

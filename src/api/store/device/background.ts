@@ -9,7 +9,7 @@
  */
 import { idle, type Timer } from '../../../platform/system/timers.ts';
 import type { Loaded } from './space-storage.ts';
-import type { Slot } from './slot.ts';
+import type { ManagedSpace } from './managed-space.ts';
 
 /** Closed spaces that are loaded for a turn at the same time. */
 export const TURNS_MAX = 8;
@@ -19,15 +19,16 @@ const VISITS_MAX = 4;
 /** The length of a turn. An interrupted upload continues where it stopped. */
 const BACKGROUND_LOAD_MS = { unconnected: 10_000, connected: 60_000 } as const;
 
-const hasWork = (slot: Slot<Loaded>): boolean => slot.mustSync || (slot.tally?.unsent ?? 0) > 0 || slot.mustReturn;
-const needsMember = (slot: Slot<Loaded>): boolean => hasWork(slot) || slot.isStale;
-const onlyFetches = (slot: Slot<Loaded>): boolean => slot.isStale && !hasWork(slot);
+const hasWork = (managed: ManagedSpace<Loaded>): boolean =>
+  managed.mustSync || (managed.tally?.unsent ?? 0) > 0 || managed.mustReturn;
+const needsMember = (managed: ManagedSpace<Loaded>): boolean => hasWork(managed) || managed.isStale;
+const onlyFetches = (managed: ManagedSpace<Loaded>): boolean => managed.isStale && !hasWork(managed);
 
 export class Background {
   readonly #wake: () => void;
-  /** The slots whose step was begun here, by its purpose. */
-  readonly #visiting = new Set<Slot<Loaded>>();
-  readonly #starting = new Set<Slot<Loaded>>();
+  /** The spaces whose step was begun here, by its purpose. */
+  readonly #visiting = new Set<ManagedSpace<Loaded>>();
+  readonly #starting = new Set<ManagedSpace<Loaded>>();
   #timer: Timer | undefined;
 
   /** `wake` must lead to a call of `review`. */
@@ -36,32 +37,32 @@ export class Background {
   }
 
   /** Starts the steps that are due. Without `isOnline`, no turn ends, because the next space would fare no better. */
-  review(slots: Iterable<Slot<Loaded>>, isOnline: boolean): void {
+  review(managedSpaces: Iterable<ManagedSpace<Loaded>>, isOnline: boolean): void {
     const nowMs = performance.now();
-    const turns: Slot<Loaded>[] = [];
-    const waiting: Slot<Loaded>[] = [];
+    const turns: ManagedSpace<Loaded>[] = [];
+    const waiting: ManagedSpace<Loaded>[] = [];
     let nextMs = Number.POSITIVE_INFINITY;
-    for (const slot of slots) {
+    for (const managed of managedSpaces) {
       // A stalled space has commits that are only in memory.
-      if (slot.isBusy || slot.pins.size > 0 || slot.loaded?.stall !== undefined) continue;
-      if (slot.loaded !== undefined) {
-        if (needsMember(slot) && turns.length + this.#starting.size < TURNS_MAX) turns.push(slot);
-        else this.#unload(slot);
-      } else if (!slot.isDue && !needsMember(slot)) continue;
-      else if (slot.retryMs > nowMs) nextMs = Math.min(nextMs, slot.retryMs);
-      else if (!slot.isDue) waiting.push(slot);
-      else if (this.#visiting.size < VISITS_MAX) this.#load(slot, this.#visiting);
+      if (managed.isBusy || managed.pins.size > 0 || managed.loaded?.stall !== undefined) continue;
+      if (managed.loaded !== undefined) {
+        if (needsMember(managed) && turns.length + this.#starting.size < TURNS_MAX) turns.push(managed);
+        else this.#unload(managed);
+      } else if (!managed.isDue && !needsMember(managed)) continue;
+      else if (managed.retryMs > nowMs) nextMs = Math.min(nextMs, managed.retryMs);
+      else if (!managed.isDue) waiting.push(managed);
+      else if (this.#visiting.size < VISITS_MAX) this.#load(managed, this.#visiting);
     }
     waiting.sort((a, b) => (a.loadedMs < b.loadedMs ? -1 : Number(a.loadedMs > b.loadedMs)));
     let fetchCount = [...turns, ...this.#starting].filter(onlyFetches).length;
-    const next = waiting.filter((slot) => !onlyFetches(slot) || fetchCount++ < FETCHES_MAX);
-    for (const slot of next.slice(0, TURNS_MAX - turns.length - this.#starting.size)) {
-      waiting.splice(waiting.indexOf(slot), 1);
-      this.#load(slot, this.#starting);
+    const next = waiting.filter((managed) => !onlyFetches(managed) || fetchCount++ < FETCHES_MAX);
+    for (const managed of next.slice(0, TURNS_MAX - turns.length - this.#starting.size)) {
+      waiting.splice(waiting.indexOf(managed), 1);
+      this.#load(managed, this.#starting);
     }
-    for (const slot of turns.slice(0, waiting.length > 0 ? undefined : 0)) {
-      const endMs = slot.loadedMs + BACKGROUND_LOAD_MS[slot.loaded?.isConnected ? 'connected' : 'unconnected'];
-      if (isOnline && endMs <= nowMs) this.#unload(slot);
+    for (const managed of turns.slice(0, waiting.length > 0 ? undefined : 0)) {
+      const endMs = managed.loadedMs + BACKGROUND_LOAD_MS[managed.loaded?.isConnected ? 'connected' : 'unconnected'];
+      if (isOnline && endMs <= nowMs) this.#unload(managed);
       else
         nextMs = Math.min(
           nextMs,
@@ -73,17 +74,17 @@ export class Background {
     if (nextMs < Number.POSITIVE_INFINITY) this.#timer = idle(setTimeout(this.#wake, nextMs - nowMs));
   }
 
-  /** The slot keeps its error. */
-  #load(slot: Slot<Loaded>, steps: Set<Slot<Loaded>>): void {
-    steps.add(slot);
-    void slot.run(async () => {
-      await (slot.isErasing ? slot.erase() : slot.load()).catch(() => {});
-      steps.delete(slot);
+  /** The `ManagedSpace` keeps its error. */
+  #load(managed: ManagedSpace<Loaded>, steps: Set<ManagedSpace<Loaded>>): void {
+    steps.add(managed);
+    void managed.run(async () => {
+      await (managed.isErasing ? managed.erase() : managed.load()).catch(() => {});
+      steps.delete(managed);
     });
   }
 
-  #unload(slot: Slot<Loaded>): void {
-    slot.run(() => slot.unload()).catch(() => {});
+  #unload(managed: ManagedSpace<Loaded>): void {
+    managed.run(() => managed.unload()).catch(() => {});
   }
 
   stop(): void {

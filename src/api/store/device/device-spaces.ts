@@ -25,7 +25,7 @@ import { type LossWatch, watchLosses } from './loss-watch.ts';
 import type { Loaded, SpaceStorage } from './space-storage.ts';
 import type { Versions } from '../../../core/protocol/space-changes.ts';
 import { KeptSpaces } from './kept-spaces.ts';
-import { Slot, type SlotParts } from './slot.ts';
+import { ManagedSpace, type ManagedSpaceParts } from './managed-space.ts';
 import { deviceStatusOf, NOTHING, Tallier, totalOf } from './tally.ts';
 
 /** Each costs about 300 bytes of memory while it is closed. */
@@ -42,8 +42,8 @@ export interface Retained<Space> {
 export class DeviceSpaces<Space extends Loaded> extends Opaque implements Device, DestroyedSpaces {
   readonly #home: LocalSpace;
   readonly #signIn: SignIn | undefined;
-  readonly #parts: SlotParts<Space>;
-  readonly #slots = new Map<string, Slot<Space>>();
+  readonly #parts: ManagedSpaceParts<Space>;
+  readonly #byName = new Map<string, ManagedSpace<Space>>();
   readonly #tallier: Tallier;
   readonly #background = new Background(() => this.#changed());
   readonly #waiters = new Waiters<symbol>();
@@ -67,7 +67,7 @@ export class DeviceSpaces<Space extends Loaded> extends Opaque implements Device
     this.#kept = new KeptSpaces(home, (versions) => this.#versionsReported(versions));
     this.#parts = { home, spaceStorage, rightsIn: (name) => this.#rightsIn(name), changed: () => this.#changed() };
     for (const [name, bytes] of listedIn(home.storage))
-      this.#slots.set(name, new Slot(this.#parts, name, entryOf(bytes)));
+      this.#byName.set(name, new ManagedSpace(this.#parts, name, entryOf(bytes)));
     home.attach({
       status: () => ({ device: this.status() }),
       moved: (isWatched) => this.#moved(isWatched),
@@ -85,7 +85,7 @@ export class DeviceSpaces<Space extends Loaded> extends Opaque implements Device
       this.#waiters.rejectAll(home.node.failure ?? storeClosed());
     });
     const rightsChanged = (): void => {
-      for (const slot of this.#slots.values()) slot.rightsChanged();
+      for (const managed of this.#byName.values()) managed.rightsChanged();
       this.#changed();
     };
     signIn?.follow({ renewed: rightsChanged, changed: () => signIn.isRevoked && rightsChanged() });
@@ -110,22 +110,22 @@ export class DeviceSpaces<Space extends Loaded> extends Opaque implements Device
   }
 
   #returnsTo(window: string): SpaceReturns {
-    const counts = this.#present.map((slot) => slot.returnedTo(window));
+    const counts = this.#present.map((managed) => managed.returnedTo(window));
     const recordCount = counts.reduce((sum: number, count) => sum + (count ?? 0), 0);
     return { isDone: !this.#isDiscovering && !counts.includes(undefined), recordCount };
   }
 
-  #slotOf(name: string): Slot<Space> {
-    if (!this.#slots.has(name)) this.#slots.set(name, new Slot(this.#parts, name));
-    return this.#slots.get(name) as Slot<Space>;
+  #managedSpaceOf(name: string): ManagedSpace<Space> {
+    if (!this.#byName.has(name)) this.#byName.set(name, new ManagedSpace(this.#parts, name));
+    return this.#byName.get(name) as ManagedSpace<Space>;
   }
 
-  get #present(): Slot<Space>[] {
-    return [...this.#slots.values()].filter((slot) => slot.isPresent && !slot.isErasing);
+  get #present(): ManagedSpace<Space>[] {
+    return [...this.#byName.values()].filter((managed) => managed.isPresent && !managed.isErasing);
   }
 
   names(): string[] {
-    return [...this.#slots.keys()];
+    return [...this.#byName.keys()];
   }
 
   /** The spaces that are not known to be lost or deleted. */
@@ -134,7 +134,7 @@ export class DeviceSpaces<Space extends Loaded> extends Opaque implements Device
   }
 
   *loaded(): Generator<Space> {
-    for (const { loaded } of this.#slots.values()) if (loaded !== undefined) yield loaded;
+    for (const { loaded } of this.#byName.values()) if (loaded !== undefined) yield loaded;
   }
 
   // ---------------------------------------------------------------- loading
@@ -144,16 +144,16 @@ export class DeviceSpaces<Space extends Loaded> extends Opaque implements Device
     checkSpaceName(name);
     this.#home.checkOpen();
     this.#checkRoom(name);
-    const slot = this.#slotOf(name);
-    if (!slot.isPresent) this.#losses?.added(name);
+    const managed = this.#managedSpaceOf(name);
+    if (!managed.isPresent) this.#losses?.added(name);
     const pin = {};
-    const release = (): void => void (slot.pins.delete(pin) && this.#changed());
-    slot.pins.add(pin);
+    const release = (): void => void (managed.pins.delete(pin) && this.#changed());
+    managed.pins.add(pin);
     try {
-      const loaded = await slot.run(async () => {
-        const space = await slot.load();
+      const loaded = await managed.run(async () => {
+        const space = await managed.load();
         // An erasure may have come first.
-        slot.pins.add(pin);
+        managed.pins.add(pin);
         return space;
       });
       this.#home.checkOpen();
@@ -165,45 +165,45 @@ export class DeviceSpaces<Space extends Loaded> extends Opaque implements Device
   }
 
   #checkRoom(name: string): void {
-    const slot = this.#slots.get(name);
-    if (slot === undefined && this.#slots.size >= DEVICE_SPACES_MAX) {
+    const managed = this.#byName.get(name);
+    if (managed === undefined && this.#byName.size >= DEVICE_SPACES_MAX) {
       const text = `This device has ${DEVICE_SPACES_MAX} spaces. Remove some with store.device.drop().`;
       throw new HearsayError('TooManySpaces', text, { limit: DEVICE_SPACES_MAX });
     }
-    if (slot?.pins.size || [...this.#slots.values()].filter(({ pins }) => pins.size > 0).length < OPEN_SPACES_MAX)
+    if (managed?.pins.size || [...this.#byName.values()].filter(({ pins }) => pins.size > 0).length < OPEN_SPACES_MAX)
       return;
     throw new HearsayError('Overloaded', `${OPEN_SPACES_MAX} spaces are open. Close some.`, { limit: OPEN_SPACES_MAX });
   }
 
   /** Loads and counts these spaces again, because something else has written to their storage. */
   recheck(names: Iterable<string>): void {
-    for (const name of names) this.#slotOf(name).doubt();
+    for (const name of names) this.#managedSpaceOf(name).doubt();
     this.#changed();
   }
 
   /** Connects those of the spaces that are on the device, because a member says that they are lost, deleted or partly readable. */
   suspect(names: Iterable<string>): void {
     for (const name of names) {
-      const slot = this.#slots.get(name);
-      if (slot?.isPresent === true) slot.mustSync = true;
+      const managed = this.#byName.get(name);
+      if (managed?.isPresent === true) managed.mustSync = true;
     }
     this.#changed();
   }
 
   async keepUpToDate(names: readonly string[]): Promise<void> {
     const stored = this.#kept.set(names);
-    for (const slot of this.#slots.values())
-      if (!this.#kept.names.includes(slot.name)) slot.reportedVersion = undefined;
+    for (const managed of this.#byName.values())
+      if (!this.#kept.names.includes(managed.name)) managed.reportedVersion = undefined;
     this.#changed();
     await stored;
   }
 
   #versionsReported(versions: Versions): void {
     for (const [name, version] of versions) {
-      if (!this.#slots.has(name) && this.#slots.size >= DEVICE_SPACES_MAX) continue;
-      const slot = this.#slotOf(name);
-      if (!slot.isPresent) this.#losses?.added(name);
-      slot.reportedVersion = version;
+      if (!this.#byName.has(name) && this.#byName.size >= DEVICE_SPACES_MAX) continue;
+      const managed = this.#managedSpaceOf(name);
+      if (!managed.isPresent) this.#losses?.added(name);
+      managed.reportedVersion = version;
     }
     this.#changed();
   }
@@ -222,9 +222,9 @@ export class DeviceSpaces<Space extends Loaded> extends Opaque implements Device
     this.#window = window;
     if (this.#isReviewDue && this.#home.node.state === 'open') {
       this.#isReviewDue = false;
-      for (const [name, slot] of this.#slots)
-        if (!slot.isPresent && !slot.isBusy && !slot.isStale) this.#slots.delete(name);
-      this.#background.review(this.#slots.values(), this.#home.node.hasMember);
+      for (const [name, managed] of this.#byName)
+        if (!managed.isPresent && !managed.isBusy && !managed.isStale) this.#byName.delete(name);
+      this.#background.review(this.#byName.values(), this.#home.node.hasMember);
     }
     if (this.#waiters.size > 0) this.#settleWaits();
     const before = this.#reported;
@@ -286,7 +286,7 @@ export class DeviceSpaces<Space extends Loaded> extends Opaque implements Device
   #settleWaits(): void {
     const { isSaved, unsent, withheld, refused, uncounted } = this.status();
     if (isSaved) return this.#waiters.resolveAll();
-    const failures = this.#present.flatMap((slot) => (slot.tally === undefined && slot.failure) || []);
+    const failures = this.#present.flatMap((managed) => (managed.tally === undefined && managed.failure) || []);
     if (unsent > 0 || uncounted > failures.length) return;
     const count = withheld + refused;
     const text = `${count} writes or files were withheld or refused. Show them to the user, and dismiss them.`;
@@ -299,12 +299,12 @@ export class DeviceSpaces<Space extends Loaded> extends Opaque implements Device
     this.#home.checkOpen();
     await this.count();
     const spaces: DeviceSpace[] = [];
-    for (const slot of this.#present.sort((a, b) => (a.name < b.name ? -1 : 1))) {
-      const { name, failure } = slot;
+    for (const managed of this.#present.sort((a, b) => (a.name < b.name ? -1 : 1))) {
+      const { name, failure } = managed;
       const bytes = await this.#parts.spaceStorage.sizeOf(name);
-      const why = failureStatusOf(failure, slot.loaded?.stall);
-      const kept = this.#kept.names.includes(name) && { isFetched: slot.isFetched };
-      spaces.push({ name, ...slot.shownTally, isOpen: slot.pins.size > 0, bytes, failure: why, ...kept });
+      const why = failureStatusOf(failure, managed.loaded?.stall);
+      const kept = this.#kept.names.includes(name) && { isFetched: managed.isFetched };
+      spaces.push({ name, ...managed.shownTally, isOpen: managed.pins.size > 0, bytes, failure: why, ...kept });
     }
     return spaces;
   }
@@ -319,55 +319,55 @@ export class DeviceSpaces<Space extends Loaded> extends Opaque implements Device
       throw error;
     } finally {
       this.#returned.delete(name);
-      this.#slots.get(name)?.resumeRefills();
+      this.#byName.get(name)?.resumeRefills();
     }
   }
 
   async #drop(name: string, { isForced }: DropOptions): Promise<void> {
-    const slot = this.#slots.get(name);
+    const managed = this.#byName.get(name);
     const busyCount = (): number => Number(this.#busyInTabs.includes(name));
-    if (isForced !== true && slot?.isUncounted === true) await this.#count(slot);
+    if (isForced !== true && managed?.isUncounted === true) await this.#count(managed);
     const upload = async (): Promise<void> => {
-      slot?.loaded?.flush();
-      const isOnline = (): boolean => this.#home.node.hasMember && slot?.loaded?.stall === undefined;
-      await waitForUpload(() => isOnline() && (slot?.tally?.unsent ?? 0) + busyCount() > 0);
+      managed?.loaded?.flush();
+      const isOnline = (): boolean => this.#home.node.hasMember && managed?.loaded?.stall === undefined;
+      await waitForUpload(() => isOnline() && (managed?.tally?.unsent ?? 0) + busyCount() > 0);
     };
     // A space that stays must keep its reservations, so the shares go only when nothing else is in the way.
-    if (isForced !== true && slot?.mayHaveShares === true) {
+    if (isForced !== true && managed?.mayHaveShares === true) {
       checkReturned(await this.#returnSharesIn(name, true));
       await upload();
-      if (slot.loaded?.stall === undefined) await this.#count(slot);
-      checkSent(slot.tally === undefined ? 1 : totalOf(slot.tally) || busyCount());
+      if (managed.loaded?.stall === undefined) await this.#count(managed);
+      checkSent(managed.tally === undefined ? 1 : totalOf(managed.tally) || busyCount());
     }
-    slot?.pauseRefills();
-    const heldCount = slot?.mayHaveShares === true ? await this.#returnSharesIn(name, false) : 0;
+    managed?.pauseRefills();
+    const heldCount = managed?.mayHaveShares === true ? await this.#returnSharesIn(name, false) : 0;
     if (isForced !== true) {
       checkReturned(heldCount);
       await upload();
     }
     // It may be closing, and that step would wait for the storage.
-    if (slot?.loaded?.stall !== undefined && slot.isBusy) {
-      if (isForced !== true) checkSent(totalOf(slot.tally ?? NOTHING) || busyCount());
-      void slot.loaded.discard();
+    if (managed?.loaded?.stall !== undefined && managed.isBusy) {
+      if (isForced !== true) checkSent(totalOf(managed.tally ?? NOTHING) || busyCount());
+      void managed.loaded.discard();
     }
-    await slot?.run(async () => {
+    await managed?.run(async () => {
       this.#home.checkOpen();
-      if (!slot.isPresent) return;
+      if (!managed.isPresent) return;
       if (isForced !== true) {
-        if (slot.tally === undefined) await slot.load();
-        slot.loaded?.flush();
-        checkSent(slot.tally === undefined ? 1 : totalOf(slot.tally) || busyCount());
+        if (managed.tally === undefined) await managed.load();
+        managed.loaded?.flush();
+        checkSent(managed.tally === undefined ? 1 : totalOf(managed.tally) || busyCount());
       }
-      await slot.erase();
+      await managed.erase();
     });
   }
 
   async returnShares(isDryRun = false): Promise<number> {
-    if (!isDryRun) for (const slot of this.#present) slot.pauseRefills();
+    if (!isDryRun) for (const managed of this.#present) managed.pauseRefills();
     let heldCount = 0;
-    for (const slot of this.#present) {
-      if (slot.isUncounted) await this.#count(slot);
-      if (slot.mayHaveShares) heldCount += await this.#returnSharesIn(slot.name, isDryRun);
+    for (const managed of this.#present) {
+      if (managed.isUncounted) await this.#count(managed);
+      if (managed.mayHaveShares) heldCount += await this.#returnSharesIn(managed.name, isDryRun);
     }
     return heldCount;
   }
@@ -385,7 +385,7 @@ export class DeviceSpaces<Space extends Loaded> extends Opaque implements Device
   }
 
   async fetchSharesBack(): Promise<void> {
-    for (const slot of this.#slots.values()) slot.resumeRefills();
+    for (const managed of this.#byName.values()) managed.resumeRefills();
     for (const name of [...this.#returned.keys()]) await this.#fetchSharesBackIn(name);
   }
 
@@ -410,12 +410,13 @@ export class DeviceSpaces<Space extends Loaded> extends Opaque implements Device
 
   /** Resolves when every space that can be read has a tally, and those that are closing have closed. */
   async count(): Promise<void> {
-    for (const slot of this.#present)
-      if (slot.tally === undefined || (slot.isBusy && slot.loaded?.stall === undefined)) await this.#count(slot);
+    for (const managed of this.#present)
+      if (managed.tally === undefined || (managed.isBusy && managed.loaded?.stall === undefined))
+        await this.#count(managed);
   }
 
-  async #count(slot: Slot<Space>): Promise<void> {
-    await slot.run(async () => slot.isUncounted && slot.load()).catch(() => {});
+  async #count(managed: ManagedSpace<Space>): Promise<void> {
+    await managed.run(async () => managed.isUncounted && managed.load()).catch(() => {});
   }
 
   unsavedCount(): number {
@@ -431,7 +432,9 @@ export class DeviceSpaces<Space extends Loaded> extends Opaque implements Device
   /** Closes all spaces, and then throws if one of them has lost its last writes. */
   async #close(): Promise<void> {
     const closing = [...this.loaded()];
-    await Promise.all(Array.from(this.#slots.values(), (slot) => slot.run(() => slot.unload()).catch(() => {})));
+    await Promise.all(
+      Array.from(this.#byName.values(), (managed) => managed.run(() => managed.unload()).catch(() => {})),
+    );
     this.#tallier.moved();
     this.#tallier.read();
     for (const { closeError } of closing) if (closeError !== undefined) throw closeError;

@@ -32,7 +32,7 @@ export function decodeRow<F extends Fields>(
   value: unknown,
   fieldTypes: KeySet['fieldTypes'],
 ): DecodedRow<F> {
-  const { reader, slots } = decoderOf(definition);
+  const { reader, decodedFields } = decoderOf(definition);
   const id = key.slice(definition.name.length + 1);
   if (!key.startsWith(`${definition.name}/`) || !isId(id)) return { status: 'foreign' };
   // A map that holds only a list has an array as its value.
@@ -41,7 +41,7 @@ export function decodeRow<F extends Fields>(
   ) as Problem['stored'];
   if (Object.keys(all).length === 0) return { status: 'absent', id };
   const values = new Map<Path, Value | undefined>();
-  for (const { name, type, suffix } of slots) {
+  for (const { name, type, suffix } of decodedFields) {
     const index = ((own(fieldTypes, name) ?? ONLY_REGISTER) as readonly TypeName[]).indexOf(type);
     if (index >= 0) values.set(suffix, own(all, index === 0 ? name : `${name} (${type})`) as Value | undefined);
   }
@@ -60,7 +60,7 @@ export function decodeRow<F extends Fields>(
 const ONLY_REGISTER: readonly TypeName[] = ['register'];
 
 /** A field that decoding reads. */
-interface Slot {
+interface DecodedField {
   readonly name: string;
   readonly type: TypeName;
   readonly suffix: Path;
@@ -68,7 +68,7 @@ interface Slot {
 
 interface Decoder {
   readonly reader: RowReader;
-  readonly slots: readonly Slot[];
+  readonly decodedFields: readonly DecodedField[];
 }
 
 const decoders = new WeakMap<Shape, Decoder>();
@@ -78,15 +78,15 @@ function decoderOf(definition: Shape): Decoder {
     throw new HearsayError('InvalidOption', 'Decoding a row needs the result of defineCollection().');
   let decoder = decoders.get(definition);
   if (decoder === undefined) {
-    const slots = [slotOf(ID, 'register'), slotOf(EDITED, 'flag'), slotOf(ORDER, 'register')];
-    slots.push(slotOf(TRASHED, 'register'), slotOf(PURGED, 'flag'));
+    const decodedFields = [decodedField(ID, 'register'), decodedField(EDITED, 'flag'), decodedField(ORDER, 'register')];
+    decodedFields.push(decodedField(TRASHED, 'register'), decodedField(PURGED, 'flag'));
     for (const { storedName, type } of definition.columns.values()) {
-      slots.push(slotOf(storedName, type === 'stock' ? 'map' : type));
-      if (type !== 'register') slots.push(slotOf(storedName, 'register'));
+      decodedFields.push(decodedField(storedName, type === 'stock' ? 'map' : type));
+      if (type !== 'register') decodedFields.push(decodedField(storedName, 'register'));
     }
-    decoders.set(definition, (decoder = { reader: new RowReader(definition), slots }));
+    decoders.set(definition, (decoder = { reader: new RowReader(definition), decodedFields }));
   }
   return decoder;
 }
 
-const slotOf = (name: string, type: TypeName): Slot => ({ name, type, suffix: suffixOf(name, type) });
+const decodedField = (name: string, type: TypeName): DecodedField => ({ name, type, suffix: suffixOf(name, type) });

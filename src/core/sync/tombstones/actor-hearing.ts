@@ -12,7 +12,7 @@ import type { Core, Now } from '../core.ts';
 import type { Link } from '../link.ts';
 import type { Claim, Evidence, Hearing, MarkWait, MayWrite, ResetTombstones, Waiting } from './reset-tombstones.ts';
 
-/** Reset tombstones tracked at a time. The others wait for a free slot. */
+/** Reset tombstones tracked at a time. The others wait until there is room. */
 const MARKS_MAX = 1_000;
 /** A reset tombstone of this size lists about a hundred chains. */
 const LARGE_MARK_BYTES = 1_024;
@@ -187,7 +187,7 @@ export class ActorHearing implements Hearing {
     if (this.#waiting.size > 0 || hasClaims) this.#processClaims();
   }
 
-  /** Frees the slots of reset tombstones that a later reset has replaced. */
+  /** Stops tracking the reset tombstones that a later reset has replaced. */
   #forgetReplaced(): void {
     for (const [key, { actor, n }] of this.#waiting)
       if (this.#core.engine.pathOf(actor, n) === null) this.#waiting.delete(key);

@@ -62,7 +62,7 @@ export type MayWrite =
 export type Evidence =
   /** A member has dropped the tombstone and the local clock contains that member's clock, so all actors were heard. */
   | 'confirmed'
-  /** What this replica has heard. Starts tracking the tombstone if it is untracked and a slot is free. */
+  /** What this replica has heard. Starts tracking the tombstone if it is untracked and there is room. */
   | 'heard'
   /** Like 'heard', but does not start tracking. */
   | 'looked at';

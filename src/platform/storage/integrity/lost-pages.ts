@@ -86,7 +86,7 @@ function addFree(file: LmdbFile, meta: Meta, known: KnownPages): boolean {
 }
 
 /**
- * A free list is a count followed by page numbers. 0 is an unused slot, and −n precedes the first of n consecutive
+ * A free list is a count followed by page numbers. 0 is an unused element, and −n precedes the first of n consecutive
  * pages.
  */
 function addList(list: Uint8Array, known: KnownPages): void {

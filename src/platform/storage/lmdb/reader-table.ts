@@ -11,9 +11,9 @@ import { join } from 'node:path';
 import { LOCK_FILE, statOf } from './directory.ts';
 
 /**
- * The maximum number of readers across all processes. Each takes 64 bytes of the file. Every snapshot uses one slot,
- * and every process one more. LMDB's default is 126, and a full table rejects all new readers, including the node
- * itself.
+ * The maximum number of readers across all processes. Each takes 64 bytes of the file. Every snapshot uses one LMDB
+ * reader slot, and every process one more. LMDB's default is 126, and a full table rejects all new readers, including
+ * the node itself.
  */
 export const READERS_MAX = 2_048;
 

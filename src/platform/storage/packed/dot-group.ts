@@ -1,14 +1,14 @@
 /**
- * The short form of a group of the dot index (crdts/engine/dot-index.ts). A group lists the paths of up to 16 consecutive dots.
- * Such a path mostly starts like the one before it, which is in the same row, and ends like an earlier one, which names
- * the same field. After a tag, the short form has for each dot:
+ * The short form of a group of the dot index (crdts/engine/dot-index.ts). A group lists the paths of up to 16
+ * consecutive dots. Such a path mostly starts like the one before it, which is in the same row, and ends like an
+ * earlier one, which names the same field. After a tag, the short form has for each dot:
  *
- *     place      the dot's slot in the low 4 bits; in the high 4 bits, the position of the earlier path
+ *     place      the dot's index in the low 4 bits; in the high 4 bits, the position of the earlier path
  *     start      how many bytes the path shares with the start of the path before it
  *     end        how many it shares with the end of that earlier path
  *     middle     the other bytes, with their length
  *
- * A group that would not get shorter is stored as it is. It starts with a slot, which is below both tags.
+ * A group that would not get shorter is stored as it is. It starts with a dot's index, which is below both tags.
  */
 import { Writer } from '../../../../crdts/encoding/bytes.ts';
 
@@ -36,10 +36,10 @@ export function shortGroup(group: Uint8Array): Uint8Array {
 function writeShort(group: Uint8Array): boolean {
   writer.reset().byte(SHORT);
   for (let at = 0, i = 0, likely = 0; at < group.length; i++) {
-    const slot = group[at] as number;
+    const dotIndex = group[at] as number;
     const from = at + 2;
     const to = from + (group[at + 1] ?? 0);
-    if (i === GROUP_DOTS || slot >= GROUP_DOTS || to > group.length) return false;
+    if (i === GROUP_DOTS || dotIndex >= GROUP_DOTS || to > group.length) return false;
     let start = 0;
     if (i > 0) {
       const other = starts[i - 1] as number;
@@ -60,7 +60,7 @@ function writeShort(group: Uint8Array): boolean {
       earlier = j;
     }
     likely = earlier + 1;
-    writer.byte(slot | (earlier << 4));
+    writer.byte(dotIndex | (earlier << 4));
     writer.byte(start);
     writer.byte(end);
     writer.byte(to - from - start - end);

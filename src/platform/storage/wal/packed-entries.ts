@@ -4,7 +4,7 @@
  *     key length  value length + 1 (0 for a deletion)  key  value
  *     2 bytes     4 bytes
  *
- * An entry is identified by its offset, so it needs no objects of its own. Keeping a string, an array and a Map slot
+ * An entry is identified by its offset, so it needs no objects of its own. Keeping a string, an array and a Map entry
  * for each entry would take several times the memory, and the garbage collector would copy each of them twice.
  */
 import type { Key } from '../../../../crdts/ordered/store.ts';

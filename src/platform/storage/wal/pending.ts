@@ -3,13 +3,13 @@
  * (overlay.ts). A layer is a hash table that allocates no object per entry. Instead, each key gets a number, in
  * insertion order, and all entries share one buffer (packed-entries.ts). A lookup takes these steps:
  *
- *     hash of the key ─▶ `slots`: the key's number ─▶ `places`: the offset of its entry ─▶ the entry in the buffer
+ *     hash of the key ─▶ `buckets`: the key's number ─▶ `places`: the offset of its entry ─▶ the entry in the buffer
  *
  * A key that is written again keeps its number, and its new entry is appended. The old entry is wasted space until
  * `pack` removes it. Keys are sorted lazily, only as far as a range read, `prepare` or a checkpoint requires
  * (key-order.ts).
  *
- * Invariant: at most half of the slots are in use. Collisions are resolved by linear probing.
+ * Invariant: at most half of the buckets are in use. Collisions are resolved by linear probing.
  */
 import { copyOf } from '../../../../crdts/encoding/bytes.ts';
 import type { Key, RangeOptions } from '../../../../crdts/ordered/store.ts';
@@ -22,13 +22,13 @@ const KEYS_END: Key = '\u0100';
 const KEYS_MIN = 16;
 /** The layer is packed when its waste exceeds both this limit and the size of its live entries. */
 const WASTE_BYTES_MAX = 8 * 2 ** 20;
-/** Two slots of two numbers. */
-const SLOT_WORDS_A_KEY = 4;
+/** Two buckets of two numbers. */
+const BUCKET_WORDS_A_KEY = 4;
 
 export class Pending implements NumberedKeys {
   readonly #packed = new PackedEntries();
-  /** Each slot is two numbers: the hash, and the key's number + 1 (0 if the slot is free). */
-  #slots: Int32Array = new Int32Array(SLOT_WORDS_A_KEY * KEYS_MIN);
+  /** Each bucket is two numbers: the hash, and the key's number + 1 (0 if the bucket is free). */
+  #buckets: Int32Array = new Int32Array(BUCKET_WORDS_A_KEY * KEYS_MIN);
   #places: Int32Array = new Int32Array(KEYS_MIN);
   #hashes: Int32Array = new Int32Array(KEYS_MIN);
   #size = 0;
@@ -49,7 +49,7 @@ export class Pending implements NumberedKeys {
   /** Returns a copy of the value, `TOMBSTONE`, or undefined if the key is not in this layer. */
   get(key: Key): Uint8Array | undefined {
     if (this.#size === 0) return undefined;
-    const taken = this.#slots[this.#slotOf(hashOfKey(key), key) + 1] as number;
+    const taken = this.#buckets[this.#bucketOf(hashOfKey(key), key) + 1] as number;
     return taken === 0 ? undefined : own(this.#packed.valueAt(this.#placeOf(taken - 1)));
   }
 
@@ -84,15 +84,15 @@ export class Pending implements NumberedKeys {
   }
 
   /**
-   * Returns the slot that holds the key, or the free slot for it. `key` is a key, or the offset of an entry with that
-   * key.
+   * Returns the bucket that holds the key, or the free bucket for it. `key` is a key, or the offset of an entry with
+   * that key.
    */
-  #slotOf(hash: number, key: Key | number): number {
-    const slots = this.#slots;
-    const mask = slots.length - 2;
+  #bucketOf(hash: number, key: Key | number): number {
+    const buckets = this.#buckets;
+    const mask = buckets.length - 2;
     for (let at = hash & mask; ; at = (at + 2) & mask) {
-      const taken = slots[at + 1] as number;
-      if (taken === 0 || (slots[at] === hash && this.#isAt(this.#placeOf(taken - 1), key))) return at;
+      const taken = buckets[at + 1] as number;
+      if (taken === 0 || (buckets[at] === hash && this.#isAt(this.#placeOf(taken - 1), key))) return at;
     }
   }
 
@@ -102,28 +102,28 @@ export class Pending implements NumberedKeys {
 
   #enter(hash: number, place: number): void {
     if (this.#size === this.#places.length) this.#grow();
-    const slots = this.#slots;
-    const at = this.#slotOf(hash, place);
-    if (slots[at + 1] === 0) {
+    const buckets = this.#buckets;
+    const at = this.#bucketOf(hash, place);
+    if (buckets[at + 1] === 0) {
       this.#hashes[this.#size] = hash;
-      slots[at] = hash;
-      slots[at + 1] = ++this.#size;
-    } else this.#wasteBytes += this.#packed.sizeAt(this.#placeOf((slots[at + 1] as number) - 1));
-    this.#places[(slots[at + 1] as number) - 1] = place;
+      buckets[at] = hash;
+      buckets[at + 1] = ++this.#size;
+    } else this.#wasteBytes += this.#packed.sizeAt(this.#placeOf((buckets[at + 1] as number) - 1));
+    this.#places[(buckets[at + 1] as number) - 1] = place;
   }
 
   #grow(): void {
     this.#places = doubled(this.#places);
     this.#hashes = doubled(this.#hashes);
-    const before = this.#slots;
-    const slots = (this.#slots = new Int32Array(2 * before.length));
-    const mask = slots.length - 2;
+    const before = this.#buckets;
+    const buckets = (this.#buckets = new Int32Array(2 * before.length));
+    const mask = buckets.length - 2;
     for (let from = 0; from < before.length; from += 2) {
       if (before[from + 1] === 0) continue;
       let at = (before[from] as number) & mask;
-      while (slots[at + 1] !== 0) at = (at + 2) & mask;
-      slots[at] = before[from] as number;
-      slots[at + 1] = before[from + 1] as number;
+      while (buckets[at + 1] !== 0) at = (at + 2) & mask;
+      buckets[at] = before[from] as number;
+      buckets[at + 1] = before[from + 1] as number;
     }
   }
 
@@ -155,11 +155,12 @@ export class Pending implements NumberedKeys {
   tryClear(): boolean {
     if (this.#readerCount > 0) return false;
     this.#order = undefined;
-    const slots = this.#slots;
-    const mask = slots.length - 2;
-    // Clear only the used slots: a large table may hold just a few keys.
+    const buckets = this.#buckets;
+    const mask = buckets.length - 2;
+    // Clear only the used buckets: a large table may hold just a few keys.
     for (let i = 0; i < this.#size; i++)
-      for (let at = (this.#hashes[i] as number) & mask; slots[at + 1] !== 0; at = (at + 2) & mask) slots[at + 1] = 0;
+      for (let at = (this.#hashes[i] as number) & mask; buckets[at + 1] !== 0; at = (at + 2) & mask)
+        buckets[at + 1] = 0;
     this.#packed.cut(0);
     this.#size = 0;
     this.#wasteBytes = 0;

@@ -1,7 +1,7 @@
 /** The work that a peer's input causes grows no faster than the input. */
 import { describe, expect, it } from 'vitest';
 import { Writer } from '../../../../crdts/encoding/bytes.ts';
-import { slotPath } from '../../../../crdts/documents/chunk-path.ts';
+import { chunkFieldPath } from '../../../../crdts/documents/chunk-path.ts';
 import { Clock, clockOf } from '../../../../crdts/causality/clock.ts';
 import { elementPath, fieldPrefix, keyPrefix, type Path, typed } from '../../../../crdts/encoding/path.ts';
 import { type Entry, NO_BYTES, type SentRecord, writeStoredRecord } from '../../../../crdts/records/record.ts';
@@ -78,7 +78,7 @@ const SCENARIOS: Record<string, (count: number) => void> = {
   'concurrent enables of a flag': (count) => sendAndRest(typed(keyPrefix('k'), 'flag'), adds(count)),
   'concurrent adds of a set element': (count) => sendAndRest(elementPath(typed(keyPrefix('k'), 'set'), 1), adds(count)),
   'concurrent values of a field': (count) => sendAndRest(typed(fieldPrefix(MAP, 'f'), 'register'), values(count)),
-  'concurrent chunks of a document': (count) => sendAndRest(slotPath(MAP, 'yjs', 'w', 0), values(count)),
+  'concurrent chunks of a document': (count) => sendAndRest(chunkFieldPath(MAP, 'yjs', 'w', 0), values(count)),
   'chains of one actor in a counter': (count) => sendAndRest(COUNTER, chains(count)),
   'tombstones of one record'(count) {
     const { a, b } = sendAndRest(REGISTER, tombstones(count));

@@ -4,7 +4,7 @@ import { HearsayError } from '../../../../crdts/errors/error.ts';
 import type { Gateway } from '../../../../src/runtime/coordination/gateway.ts';
 import { LeafGateway } from '../../../../src/runtime/coordination/leaf/gateway.ts';
 import { WAITING_MAX } from '../../../../src/api/http/agreement/deciding.ts';
-import { STREAMS_MAX } from '../../../../src/api/http/server/slots.ts';
+import { STREAMS_MAX } from '../../../../src/api/http/server/permits.ts';
 import { AgreementSession, memberLimits } from '../../../../src/runtime/agreement/session.ts';
 import { CALLS_MAX, REQUEST_BYTES_MAX } from '../../../../src/runtime/agreement/gateway.ts';
 import { silent as logger } from '../../../../src/runtime/node/logger.ts';

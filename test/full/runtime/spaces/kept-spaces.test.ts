@@ -1,6 +1,6 @@
 /** `device.keepUpToDate`: a device fetches closed spaces when they change, and only then. */
 import { expect, test, vi } from 'vitest';
-import { Slot } from '../../../../src/api/store/device/slot.ts';
+import { ManagedSpace } from '../../../../src/api/store/device/managed-space.ts';
 import { generateKey, issueToken, type OpenOptions, type Store } from '../../../../src/index.ts';
 import { SharedNetwork } from '../../../../src/runtime/spaces/leaves/shared-network.ts';
 import { eventually } from '../../../support/eventually.ts';
@@ -19,14 +19,15 @@ async function write(member: Store, name: string, value: string): Promise<void> 
 
 /** Records the loads of closed spaces. `fetched` lists those that have caught up and are unloaded again. */
 function watchLoads() {
-  const loads = vi.spyOn(Slot.prototype, 'load');
+  const loads = vi.spyOn(ManagedSpace.prototype, 'load');
   later(() => loads.mockRestore());
-  const slots = () => loads.mock.contexts as Slot<never>[];
-  const isIdle = (): boolean => slots().every((slot) => slot.loaded === undefined && !slot.isBusy && !slot.isStale);
+  const managedSpaces = () => loads.mock.contexts as ManagedSpace<never>[];
+  const isIdle = (): boolean =>
+    managedSpaces().every((managed) => managed.loaded === undefined && !managed.isBusy && !managed.isStale);
   return {
-    names: () => slots().map(({ name }) => name),
+    names: () => managedSpaces().map(({ name }) => name),
     until: (count: number) =>
-      until(() => slots().length >= count && slots().at(-1)!.reportedVersion !== undefined && isIdle()),
+      until(() => managedSpaces().length >= count && managedSpaces().at(-1)!.reportedVersion !== undefined && isIdle()),
   };
 }
 

@@ -14,8 +14,8 @@
  * Timestamps and origins are hashed with the row's *incarnation*, the dots of its id. So a value never passes for one
  * of a later row with the same id.
  *
- * Each member sees the edits itself, so the tables are local. They have fixed slots and need no sweep: a new value
- * takes the place of an arbitrary old one. A slot that is lost or corrupt matches nothing.
+ * Each member sees the edits itself, so the tables are local. They have fixed buckets and need no sweep: a new value
+ * takes the place of an arbitrary old one. A bucket that is lost or corrupt matches nothing.
  */
 import { fromByteString, toByteString } from '../../../../../crdts/encoding/bytes.ts';
 import { documentsAt } from '../../../../../crdts/documents/chunk-path.ts';
@@ -29,12 +29,12 @@ import { type Digest, DIGEST_BYTES, type Digests } from './digests.ts';
 import { isCounter } from './rule.ts';
 import { except } from '../compensation/values.ts';
 
-/** Followed by two bytes and the table's suffix, so each table has 65,536 slots of 32 bytes. */
-const SLOTS: Key = 'h\0\0y';
+/** Followed by two bytes and the table's suffix, so each table has 65,536 buckets of 32 bytes. */
+const BUCKETS: Key = 'h\0\0y';
 
 const [BY_TIME, BY_VALUE] = ['', 'v'];
 
-const slotOf = (table: string, name: Digest): Key => SLOTS + name.slice(0, 2) + table;
+const bucketOf = (table: string, name: Digest): Key => BUCKETS + name.slice(0, 2) + table;
 
 /** Tells a row from earlier ones with its id. `id` is the record of that field. Empty if the row does not exist. */
 export const incarnationOf = (id: readonly Entry[]): string => [...namesOf(ofKind(id, 'live'))].sort().join();
@@ -74,12 +74,12 @@ export class ReplacedValues {
   }
 
   #put(table: string, name: Digest, digest: Digest): void {
-    this.#engine.store.put(slotOf(table, name), fromByteString(name + digest));
+    this.#engine.store.put(bucketOf(table, name), fromByteString(name + digest));
   }
 
   #get(table: string, name: Digest): Digest | undefined {
-    const stored = this.#engine.store.get(slotOf(table, name));
-    const slot = stored?.length === 2 * DIGEST_BYTES ? toByteString(stored) : '';
-    return slot.startsWith(name) ? slot.slice(DIGEST_BYTES) : undefined;
+    const stored = this.#engine.store.get(bucketOf(table, name));
+    const bucket = stored?.length === 2 * DIGEST_BYTES ? toByteString(stored) : '';
+    return bucket.startsWith(name) ? bucket.slice(DIGEST_BYTES) : undefined;
   }
 }

@@ -11,7 +11,7 @@ import { NOTHING, totalOf } from './tally.ts';
 /** How long the background leaves a space alone after it has failed. */
 const RETRY_MS = 30_000;
 
-export interface SlotParts<Space extends Loaded> {
+export interface ManagedSpaceParts<Space extends Loaded> {
   /** The default space, which stores the list. */
   readonly home: LocalSpace;
   readonly spaceStorage: SpaceStorage<Space>;
@@ -20,7 +20,7 @@ export interface SlotParts<Space extends Loaded> {
   readonly changed: () => void;
 }
 
-export class Slot<Space extends Loaded> {
+export class ManagedSpace<Space extends Loaded> {
   readonly name: string;
   /** The app's handles. */
   readonly pins = new Set<object>();
@@ -38,7 +38,7 @@ export class Slot<Space extends Loaded> {
   /** Monotonic. When it was last loaded, and the earliest time for the background to try again. */
   loadedMs = Number.NEGATIVE_INFINITY;
   retryMs = Number.NEGATIVE_INFINITY;
-  readonly #parts: SlotParts<Space>;
+  readonly #parts: ManagedSpaceParts<Space>;
   /** What the list has. */
   #entry: Entry | undefined;
   /** The tally while the space is not loaded. */
@@ -59,7 +59,7 @@ export class Slot<Space extends Loaded> {
   /** Kept here, because the space may be unloaded and loaded again while the device returns its shares. */
   #areRefillsPaused = false;
 
-  constructor(parts: SlotParts<Space>, name: string, entry?: Entry) {
+  constructor(parts: ManagedSpaceParts<Space>, name: string, entry?: Entry) {
     this.name = name;
     this.#parts = parts;
     this.#entry = entry;

@@ -1,5 +1,5 @@
 /**
- * Limits concurrent requests and streams, and the memory that they hold. A request or stream holds a *slot* while it
+ * Limits concurrent requests and streams, and the memory that they hold. A request or stream holds a *permit* while it
  * runs. Users share each limit by the rule of cluster/fair-share.ts.
  */
 import { HearsayError } from '../../../../crdts/errors/error.ts';
@@ -27,7 +27,7 @@ export const ANONYMOUS = 'stranger';
 export type Kind = 'request' | 'stream';
 
 /** One admitted request. */
-export class Slot {
+export class RequestPermit {
   readonly kind: Kind;
   readonly caller: Caller;
   readonly user: string;
@@ -68,59 +68,59 @@ export class Slot {
   }
 }
 
-export class Slots {
+export class RequestPermits {
   readonly unread = new FairShare(UNREAD_BYTES_MAX);
   readonly #limits = { request: new FairShare(REQUESTS_MAX), stream: new FairShare(STREAMS_MAX) };
   readonly #bodies = new FairShare(BODIES_BYTES_MAX);
   readonly #exports = new FairShare(EXPORTS_MAX);
-  readonly #open = new Map<Slot, Pick<Claim, 'release'>[]>();
+  readonly #open = new Map<RequestPermit, Pick<Claim, 'release'>[]>();
 
   /**
-   * The caller must release the slot with `end`. A revocable slot is aborted if a user below the fair share needs its
-   * room. Throws `Overloaded`.
+   * The caller must release the permit with `end`. A revocable permit is aborted if a user below the fair share needs
+   * its room. Throws `Overloaded`.
    */
-  take(kind: Kind, caller: Caller, isRevocable = false): Slot {
-    const slot = new Slot(kind, caller, userOf(caller.token));
-    if (!this.unread.admits(slot.user, 0)) throw overloaded('unread responses');
-    const revoke = isRevocable ? () => slot.abort(overloaded(`concurrent ${kind}s`)) : undefined;
-    const claim = this.#limits[kind].claim(slot.user, revoke);
+  take(kind: Kind, caller: Caller, isRevocable = false): RequestPermit {
+    const permit = new RequestPermit(kind, caller, userOf(caller.token));
+    if (!this.unread.admits(permit.user, 0)) throw overloaded('unread responses');
+    const revoke = isRevocable ? () => permit.abort(overloaded(`concurrent ${kind}s`)) : undefined;
+    const claim = this.#limits[kind].claim(permit.user, revoke);
     if (!claim.take()) throw overloaded(`concurrent ${kind}s`);
-    this.#open.set(slot, [claim]);
-    return slot;
+    this.#open.set(permit, [claim]);
+    return permit;
   }
 
-  /** Counts a request's body until the slot ends. Throws `Overloaded`. */
-  holdBody(slot: Slot, bytes: number): void {
-    const claims = this.#open.get(slot);
+  /** Counts a request's body until the permit ends. Throws `Overloaded`. */
+  holdBody(permit: RequestPermit, bytes: number): void {
+    const claims = this.#open.get(permit);
     if (claims === undefined) return;
-    const claim = this.#bodies.claim(slot.user);
+    const claim = this.#bodies.claim(permit.user);
     if (!claim.take(bytes)) throw overloaded('large requests in progress');
     claims.push(claim);
   }
 
-  /** Counts a slot as a user's export until it ends, or another user needs its room. Throws `Overloaded`. */
-  holdExport(slot: Slot): void {
-    const claim = this.#exports.claim(slot.user, () => slot.abort(overloaded('concurrent exports')));
+  /** Counts a permit as a user's export until it ends, or another user needs its room. Throws `Overloaded`. */
+  holdExport(permit: RequestPermit): void {
+    const claim = this.#exports.claim(permit.user, () => permit.abort(overloaded('concurrent exports')));
     if (!claim.take()) throw overloaded('concurrent exports');
-    this.#open.get(slot)?.push(claim);
+    this.#open.get(permit)?.push(claim);
   }
 
-  /** Returns a signal that is aborted when the slot ends. */
-  lifeOf(slot: Slot): AbortSignal {
+  /** Returns a signal that is aborted when the permit ends. */
+  lifeOf(permit: RequestPermit): AbortSignal {
     const controller = new AbortController();
-    const claims = this.#open.get(slot);
+    const claims = this.#open.get(permit);
     if (claims === undefined) controller.abort();
     else claims.push({ release: () => controller.abort(null) });
     return controller.signal;
   }
 
   /** Idempotent. */
-  end(slot: Slot): void {
-    for (const claim of this.#open.get(slot) ?? []) claim.release();
-    this.#open.delete(slot);
+  end(permit: RequestPermit): void {
+    for (const claim of this.#open.get(permit) ?? []) claim.release();
+    this.#open.delete(permit);
   }
 
-  all(): Iterable<Slot> {
+  all(): Iterable<RequestPermit> {
     return this.#open.keys();
   }
 
