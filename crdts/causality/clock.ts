@@ -290,7 +290,7 @@ export class Clock implements DotSet {
 
   /**
    * Returns the range from the actor's first dot up to the first gap longer than `gapMax`, or null if the actor has no
-   * dots.
+   * dots. The name is frozen, because `Engine.walk` calls it on the clocks of released bundles (frozen-names.ts).
    */
   firstRun(actor: Actor, gapMax: number): { from: number; to: number } | null {
     const intervals = this.boundsOf(actor);

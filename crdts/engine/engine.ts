@@ -50,12 +50,12 @@ import {
   keyOfNumber,
   numberOfKey,
   Records,
-  type Run,
+  type RowEdits,
 } from '../records/records.ts';
 import { RecordContexts, sumOf } from './record-contexts.ts';
 import { RecordDecoder } from './record-decoder.ts';
 import { recordsIn, RowMap } from '../rows/row-map.ts';
-import { runAt } from '../rows/run.ts';
+import { rowEditsAt } from '../rows/row-edits.ts';
 import type { OrderedStore } from '../ordered/store.ts';
 import { Repairs } from './repairs.ts';
 import { StoredClock } from './stored-clock.ts';
@@ -314,10 +314,10 @@ export class Engine extends Records {
   whole<Result>(edits: readonly Edit[], write: () => Result): Result {
     try {
       for (let at = 0; at < edits.length; ) {
-        const run = this.newRowAt(edits, at);
+        const rowEdits = this.newRowAt(edits, at);
         const edit = edits[at]!;
-        at += run?.edits.length ?? 1;
-        if (run !== undefined) continue;
+        at += rowEdits?.edits.length ?? 1;
+        if (rowEdits !== undefined) continue;
         const record = this.#readRecords.readAhead(edit.path, edit.row);
         if (record !== undefined) this.#checkCounter(edit.path, record, edits);
       }
@@ -327,14 +327,14 @@ export class Engine extends Records {
     }
   }
 
-  /** Returns the run that begins at this index, if its row is known to have no record. */
-  newRowAt(edits: readonly Edit[], index: number): Run | undefined {
-    const run = runAt(edits, index);
-    return run !== undefined && this.wholeRows?.isNew(run.map) === true ? run : undefined;
+  /** Returns the `RowEdits` that begin at this index, if its row is known to have no record. */
+  newRowAt(edits: readonly Edit[], index: number): RowEdits | undefined {
+    const rowEdits = rowEditsAt(edits, index);
+    return rowEdits !== undefined && this.wholeRows?.isNew(rowEdits.map) === true ? rowEdits : undefined;
   }
 
-  /** Like `apply` for each edit of a run that `newRowAt` has just returned. Appends their dots to `dots`. */
-  addRow({ map, fields, edits }: Run, nextTime: () => Timestamp, dots: Dot[]): void {
+  /** Like `apply` for each of the edits that `newRowAt` has just returned. Appends their dots to `dots`. */
+  addRow({ map, fields, edits }: RowEdits, nextTime: () => Timestamp, dots: Dot[]): void {
     const { actor, n: first } = this.nextDot(fields.length);
     for (let at = 0; at < fields.length; at++) {
       const { suffix, body, isDefault } = fields[at]!;

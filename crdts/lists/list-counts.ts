@@ -55,7 +55,7 @@ interface Skip {
   readonly untilMs: number;
 }
 
-/** Runs of fewer stretches are cheaper to step through than to look up. */
+/** Fewer consecutive stretches than this are cheaper to step through than to look up. */
 const SKIP_MIN = 16;
 
 /** A range of positions, from `from` to the start of the next stretch. */
@@ -72,7 +72,7 @@ export class PositionRange {
   found: Found[] | null = null;
   /** Positions that must be reread. */
   changed: string[] = [];
-  /** The end of the run of empty stretches that starts here. See `skipEmpty`. */
+  /** The end of the series of empty stretches that starts here. See `skipEmpty`. */
   skip: Skip | undefined;
 
   constructor(from: string) {
@@ -135,7 +135,7 @@ export class ListCounts {
 
   /**
    * Returns the index of the first stretch from `start` on that may have items, or of the last stretch. A large delete
-   * leaves thousands of empty stretches, so the end of such a run is cached.
+   * leaves thousands of empty stretches, so the end of such a series is cached.
    */
   skipEmpty(start: number, nowMs: number): number {
     const { skip } = this.at(start);

@@ -69,8 +69,8 @@ export interface ItemsOptions {
 type Gap = readonly [left: string | null, right: string | null];
 
 /**
- * An ordered list. Runs of items that replicas insert concurrently at the same point do not interleave. An index refers
- * to the list as this replica currently sees it. To refer to an item across changes, use its id.
+ * An ordered list. Sequences of items that replicas insert concurrently at the same point do not interleave. An index
+ * refers to the list as this replica currently sees it. To refer to an item across changes, use its id.
  */
 export class ListHandle<W, T extends Storable<T>, Item extends ItemLike<T>> {
   protected readonly host: Host<W>;

@@ -9,7 +9,7 @@
  *     a1K3x9f2Qca1a0Zp81mMbda0     a second segment by another writer: sorts between steps a1 and a2 above
  *     a1K3x9f2Qca1a0!a0            a second segment by the same writer, written as "!"
  *
- * A writer that inserts after its own last item keeps the number and takes the next step. Such items form a *run*.
+ * A writer that inserts after its own last item keeps the number and takes the next step. Such items form a *sequence*.
  * After another writer's item, it takes the next number. So if two writers each insert several items at the same point,
  * forwards or backwards, their items do not interleave. Writers that take turns appending to the list add no segments.
  * A segment is added only for an insert between two items with no free number between them.
@@ -17,17 +17,17 @@
  * Inserting repeatedly into one gap, sometimes before and sometimes after the previous insert, would add a segment at
  * every change of direction. Two rules keep those positions short:
  *
- * - A writer that inserts between its two latest items starts a *sparse* run, whose steps are far apart. Its further
- *   inserts there take unused steps in between. To choose one, the writer predicts that each insert goes in the same
- *   direction as the insert two before it. The longer the prediction holds, the more room it leaves on the predicted
- *   side. So n inserts forwards, backwards or alternating use about log n bits, and n inserts on random sides about n
- *   bits. Only one writer uses the steps of a run, so its items still stay together.
+ * - A writer that inserts between its two latest items starts a *sparse* sequence, whose steps are far apart. Its
+ *   further inserts there take unused steps in between. To choose one, the writer predicts that each insert goes in the
+ *   same direction as the insert two before it. The longer the prediction holds, the more room it leaves on the
+ *   predicted side. So n inserts forwards, backwards or alternating use about log n bits, and n inserts on random sides
+ *   about n bits. Only one writer uses the steps of a sequence, so its items still stay together.
  * - From the third segment on, numbers are far apart too, so that several writers can insert into one gap without
  *   adding segments.
  *
- * A writer must remember every run that it has begun under its id, or it could repeat a position. To bound that memory,
- * it takes a new id after `RUNS_MAX` runs. It still continues its earlier runs, but forgets those that it has not used by
- * the next change of id, as a restart would.
+ * A writer must remember every sequence that it has begun under its id, or it could repeat a position. To bound that
+ * memory, it takes a new id after `SEQUENCES_MAX` sequences. It still continues its earlier sequences, but forgets
+ * those that it has not used by the next change of id, as a restart would.
  *
  * Invariant: no position is generated twice, by the same writer or by different ones.
  *
@@ -41,14 +41,14 @@ const WRITER_CHARS = 8;
 const SAME = '!';
 /** Maximum number of digits in a number. */
 const LENGTH_MAX = 8;
-/** Bounds the steps of a sparse run, and numbers that are spaced out. It fits in `LENGTH_MAX` digits. */
+/** Bounds the steps of a sparse sequence, and numbers that are spaced out. It fits in `LENGTH_MAX` digits. */
 const SPARSE_MAX = 2 ** 47;
 /** Distance between spaced-out numbers: it can be halved 32 times, and takes 7 characters. */
 const STRIDE = 2 ** 32;
 /** Positions are dense up to this many segments, so that ordinary lists have the shortest ones. */
 const DENSE_SEGMENTS = 2;
 /** Twice as many are kept at most, which is about 10 MB. */
-const RUNS_MAX = 25_000;
+const SEQUENCES_MAX = 25_000;
 /** Added to a writer's id to get its next one. It has no factor in common with the number of ids, so none comes twice. */
 const WRITER_STRIDE = 134_941_606_358_707;
 
@@ -61,7 +61,7 @@ interface Segment {
 }
 
 /** The consecutive steps that one writer has taken under one number. */
-interface Run {
+interface Sequence {
   first: number;
   last: number;
   /** The step taken most recently. */
@@ -69,7 +69,7 @@ interface Run {
   sparse?: Sparse | undefined;
 }
 
-/** The steps between `low` and `high` are unused, except for the run's latest. */
+/** The steps between `low` and `high` are unused, except for the sequence's latest. */
 interface Sparse {
   low: number;
   high: number;
@@ -81,9 +81,9 @@ interface Sparse {
 
 export class Positions {
   #writer: string;
-  /** By `keyOf`: the runs used since the last change of id, and those used between the last two. */
-  #runs = new Map<string, Run>();
-  #earlierRuns: Map<string, Run> | undefined;
+  /** By `keyOf`: the sequences used since the last change of id, and those used between the last two. */
+  #sequences = new Map<string, Sequence>();
+  #earlierSequences: Map<string, Sequence> | undefined;
 
   /** `randomness` is 8 bytes that are unique to this writer and this run of its process. */
   constructor(randomness: Uint8Array) {
@@ -92,10 +92,10 @@ export class Positions {
 
   /** Returns a new position between the neighbours `left` and `right`. Null stands for that end of the list. */
   between(left: string | null, right: string | null): string {
-    if (this.#runs.size >= RUNS_MAX) {
+    if (this.#sequences.size >= SEQUENCES_MAX) {
       this.#writer = writerAfter(this.#writer);
-      this.#earlierRuns = this.#runs;
-      this.#runs = new Map();
+      this.#earlierSequences = this.#sequences;
+      this.#sequences = new Map();
     }
     const before = left === null ? [] : (segmentsOf(left) ?? []);
     const behind = right === null ? [] : (segmentsOf(right) ?? []);
@@ -105,37 +105,39 @@ export class Positions {
     while (shared < before.length && shared < behind.length && isSame(before[shared], behind[shared])) shared++;
     const [a, b] = [before[shared], behind[shared]];
     const stem = before.slice(0, shared);
-    const isWithinRun = a !== undefined && b !== undefined && isOneRun(a, b);
-    // Inserting backwards: go before this writer's whole run, even if other items precede it or some of it was deleted.
-    if (b !== undefined && behind.length === shared + 1 && !isWithinRun) {
-      const run = this.#runOf(stem, b);
-      if (run !== undefined) return positionOf(stem, b, this.#extend(run, -1));
+    const isWithinSequence = a !== undefined && b !== undefined && isOneSequence(a, b);
+    // Inserting backwards: go before this writer's whole sequence, even if other items precede it or some of it was
+    // deleted.
+    if (b !== undefined && behind.length === shared + 1 && !isWithinSequence) {
+      const sequence = this.#sequenceOf(stem, b);
+      if (sequence !== undefined) return positionOf(stem, b, this.#extend(sequence, -1));
     }
     // `right` is a descendant of `left`, or `left` is the start of the list.
     if (a === undefined) return this.#begin(stem, b === undefined ? 0 : b.number - stride(stem, b.number + SPARSE_MAX));
     const last = before.at(-1) as Segment;
     const stemOfLast = before.slice(0, -1);
-    const run = this.#runOf(stemOfLast, last);
-    if (run !== undefined && !(isWithinRun && last === a)) return positionOf(stemOfLast, last, this.#extend(run, 1));
+    const sequence = this.#sequenceOf(stemOfLast, last);
+    if (sequence !== undefined && !(isWithinSequence && last === a))
+      return positionOf(stemOfLast, last, this.#extend(sequence, 1));
     if (b === undefined || a.number + 1 < b.number)
       return this.#begin(stem, a.number + stride(stem, (b?.number ?? SPARSE_MAX) - a.number));
     const below = before[shared + 1];
     const parent = [...stem, a];
     if (below !== undefined) return this.#begin(parent, below.number + stride(parent, SPARSE_MAX - below.number));
-    const isTurn = run?.latest === a.step || run?.latest === b.step;
+    const isTurn = sequence?.latest === a.step || sequence?.latest === b.step;
     return this.#begin(parent, 0, isTurn && parent.length >= DENSE_SEGMENTS);
   }
 
   /**
-   * Returns a position between `left` and `right` in the run of `neighbour`, if that is a sparse run of this writer
-   * with unused steps there.
+   * Returns a position between `left` and `right` in the sequence of `neighbour`, if that is a sparse sequence of this
+   * writer with unused steps there.
    */
   #divide(neighbour: readonly Segment[], left: string | null, right: string | null): string | undefined {
     const stem = neighbour.slice(0, -1);
     const last = neighbour.at(-1);
-    const run = last && this.#runOf(stem, last);
-    if (last === undefined || run?.sparse === undefined) return undefined;
-    const { sparse, latest } = run;
+    const sequence = last && this.#sequenceOf(stem, last);
+    if (last === undefined || sequence?.sparse === undefined) return undefined;
+    const { sparse, latest } = sequence;
     const [predicted, next] = sparse.directions;
     for (const isAfter of [true, false]) {
       const [low, high] = isAfter ? [latest, sparse.high] : [sparse.low, latest];
@@ -146,28 +148,28 @@ export class Positions {
       const step = next ? low + margin : high - margin;
       const name = positionOf(stem, last, step);
       if ((left !== null && name <= left) || (right !== null && name >= right)) continue;
-      run.latest = step;
-      run.sparse = { low, high, directions: [next, isAfter], streak };
+      sequence.latest = step;
+      sequence.sparse = { low, high, directions: [next, isAfter], streak };
       return name;
     }
     return undefined;
   }
 
-  #runOf(stem: readonly Segment[], id: RunId): Run | undefined {
+  #sequenceOf(stem: readonly Segment[], id: SequenceId): Sequence | undefined {
     const key = keyOf(stem, id);
-    const run = this.#runs.get(key) ?? this.#earlierRuns?.get(key);
-    if (run !== undefined) this.#runs.set(key, run);
-    return run;
+    const sequence = this.#sequences.get(key) ?? this.#earlierSequences?.get(key);
+    if (sequence !== undefined) this.#sequences.set(key, sequence);
+    return sequence;
   }
 
   #begin(stem: readonly Segment[], number: number, isSparse = false): string {
     const id = { number, writer: this.#writer };
     const key = keyOf(stem, id);
-    const run = this.#runs.get(key);
+    const sequence = this.#sequences.get(key);
     // This writer has used the number before, and those items are no longer in the gap.
-    if (run !== undefined) return positionOf(stem, id, this.#extend(run, 1));
+    if (sequence !== undefined) return positionOf(stem, id, this.#extend(sequence, 1));
     const [low, high] = [-SPARSE_MAX, SPARSE_MAX];
-    this.#runs.set(
+    this.#sequences.set(
       key,
       isSparse
         ? { first: low, last: high, latest: 0, sparse: { low, high, directions: [true, true], streak: 0 } }
@@ -176,21 +178,21 @@ export class Positions {
     return positionOf(stem, id, 0);
   }
 
-  /** Takes the step after the last of the run, or before the first. */
-  #extend(run: Run, direction: 1 | -1): number {
-    run.sparse = undefined;
-    return (run.latest = direction > 0 ? ++run.last : --run.first);
+  /** Takes the step after the last of the sequence, or before the first. */
+  #extend(sequence: Sequence, direction: 1 | -1): number {
+    sequence.sparse = undefined;
+    return (sequence.latest = direction > 0 ? ++sequence.last : --sequence.first);
   }
 }
 
-/** Identifies a run under a stem. */
-type RunId = Pick<Segment, 'number' | 'writer'>;
+/** Identifies a sequence under a stem. */
+type SequenceId = Pick<Segment, 'number' | 'writer'>;
 
-/** The start of all positions of a run. */
-const keyOf = (stem: readonly Segment[], { number, writer }: RunId): string =>
+/** The start of all positions of a sequence. */
+const keyOf = (stem: readonly Segment[], { number, writer }: SequenceId): string =>
   nameOf(stem) + textOf(number) + (stem.at(-1)?.writer === writer ? SAME : writer);
 
-const positionOf = (stem: readonly Segment[], id: RunId, step: number): string => keyOf(stem, id) + textOf(step);
+const positionOf = (stem: readonly Segment[], id: SequenceId, step: number): string => keyOf(stem, id) + textOf(step);
 
 function writerAfter(writer: string): string {
   let next = '';
@@ -207,9 +209,9 @@ const stride = (stem: readonly Segment[], distance: number): number =>
 
 const nameOf = (stem: readonly Segment[]): string => stem.at(-1)?.name ?? '';
 
-const isOneRun = (a: Segment, b: Segment): boolean => a.number === b.number && a.writer === b.writer;
+const isOneSequence = (a: Segment, b: Segment): boolean => a.number === b.number && a.writer === b.writer;
 const isSame = (a: Segment | undefined, b: Segment | undefined): boolean =>
-  a !== undefined && b !== undefined && isOneRun(a, b) && a.step === b.step;
+  a !== undefined && b !== undefined && isOneSequence(a, b) && a.step === b.step;
 
 /** Returns true if `name` is a well-formed position. This runs for every item scanned, so it allocates nothing. */
 export function isPosition(name: string): boolean {

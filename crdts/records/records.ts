@@ -30,7 +30,11 @@ import type { Key, OrderedStore } from '../ordered/store.ts';
 import type { Timestamp } from '../causality/timestamp.ts';
 import type { Spans } from '../types/counter-undo.ts';
 
-/** A symbol, because a follower tab of any release sends an edit's other properties to the leader (src/browser/forwarded-writes/intent.ts). */
+/**
+ * The key under which an edit carries its `RowEdits`. It has nothing to do with a run of a process, and keeps its name
+ * because public types mention it and bundles of earlier releases share the symbol. It is a symbol because a follower
+ * tab of any release sends an edit's other properties to the leader (src/browser/forwarded-writes/intent.ts).
+ */
 export const RUN: unique symbol = Symbol.for('hearsay.run.1');
 
 /** One operation at one path, as a CRDT type describes it. */
@@ -43,8 +47,8 @@ export interface Edit {
   readonly decide: (seen: readonly Entry[], dot: Dot) => Decision | null;
   /** The current row, if the caller has just read it and writes nothing else first. */
   readonly row?: StoredRecord;
-  /** Read it with `runAt`. */
-  readonly [RUN]?: Run;
+  /** Read it with `rowEditsAt`. */
+  readonly [RUN]?: RowEdits;
   /** On a member: the timestamp of a value that must lose against one that it keeps. */
   readonly time?: Timestamp;
   /** The edit depends only on the live dots of the writing actor, so `seen` may lack the others. */
@@ -61,7 +65,7 @@ export interface Edit {
 }
 
 /** A register of a map. */
-export interface RunField {
+export interface RowRegister {
   /** Its path after that of the map. */
   readonly suffix: Path;
   readonly body: Uint8Array;
@@ -69,12 +73,12 @@ export interface RunField {
   readonly isDefault: boolean;
 }
 
-/** See run.ts. */
-export interface Run {
+/** See row-edits.ts. */
+export interface RowEdits {
   /** An outermost map. */
   readonly map: Path;
   /** All different. */
-  readonly fields: readonly RunField[];
+  readonly fields: readonly RowRegister[];
   readonly edits: readonly Edit[];
 }
 
@@ -225,10 +229,10 @@ export class Records {
     const found: HeldDot[] = [];
     for (const actor of remaining.actors()) {
       for (;;) {
-        const run = remaining.firstRun(actor, WALK_GAP_MAX);
-        if (run === null) break;
-        let last = run.to;
-        for (const [key, path] of this.dots.range(keyOfDot(actor, run.from), keyOfDot(actor, run.to + 1))) {
+        const range = remaining.firstRun(actor, WALK_GAP_MAX);
+        if (range === null) break;
+        let last = range.to;
+        for (const [key, path] of this.dots.range(keyOfDot(actor, range.from), keyOfDot(actor, range.to + 1))) {
           const n = numberOfKey(key, 8);
           if (!remaining.has(actor, n)) continue;
           if (found.length === limit) {
@@ -237,8 +241,8 @@ export class Records {
           }
           found.push({ actor, n, path });
         }
-        remaining.remove(actor, run.from, last);
-        if (last < run.to) return found;
+        remaining.remove(actor, range.from, last);
+        if (last < range.to) return found;
       }
     }
     return found;

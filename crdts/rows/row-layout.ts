@@ -4,8 +4,8 @@
  */
 import { HearsayError } from '../errors/error.ts';
 import { elementPath, fieldPrefix, type Path, typed, type TypeName } from '../encoding/path.ts';
-import type { Edit, RunField } from '../records/records.ts';
-import { editsOfRun } from './run.ts';
+import type { Edit, RowRegister } from '../records/records.ts';
+import { editsOfRegisters } from './row-edits.ts';
 import { addToCounter } from '../types/counter.ts';
 import { encodeValue, removeRecord, setRegister } from '../types/register.ts';
 import { turnOff, turnOn } from '../types/toggle.ts';
@@ -75,8 +75,8 @@ export function editOf(map: Path, { field, type, op, value, isDefault }: RecordE
 const registerSuffixes = new Map<string, Path>();
 const REGISTER_SUFFIXES_MAX = 1_000;
 
-/** Returns a register for `editsOfRun`. Throws like `editOf`. */
-export function runFieldOf(name: string, value: Value, isDefault = false): RunField {
+/** Returns a register for `editsOfRegisters`. Throws like `editOf`. */
+export function rowRegisterOf(name: string, value: Value, isDefault = false): RowRegister {
   let suffix = registerSuffixes.get(name);
   if (suffix === undefined) {
     if (registerSuffixes.size >= REGISTER_SUFFIXES_MAX) registerSuffixes.clear();
@@ -85,15 +85,18 @@ export function runFieldOf(name: string, value: Value, isDefault = false): RunFi
   return { suffix, body: encodeValue(value), isDefault };
 }
 
-/** Returns the edits of a new row: its id, then `fields` in order. The leading registers are a run. Throws like `editOf`. */
+/**
+ * Returns the edits of a new row: its id, then `fields` in order. The leading registers are grouped as `RowEdits`.
+ * Throws like `editOf`.
+ */
 export function editsOfInsert(map: Path, id: string, fields: readonly FieldEdit[]): Edit[] {
-  const registers = [runFieldOf(ID, id)];
+  const registers = [rowRegisterOf(ID, id)];
   const others: Edit[] = [];
   for (const edit of fields) {
-    if (edit.op === 'set' && others.length === 0) registers.push(runFieldOf(edit.field, edit.value, edit.isDefault));
+    if (edit.op === 'set' && others.length === 0) registers.push(rowRegisterOf(edit.field, edit.value, edit.isDefault));
     else if (isRecordEdit(edit)) others.push(editOf(map, edit));
   }
-  return [...editsOfRun(map, registers), ...others];
+  return [...editsOfRegisters(map, registers), ...others];
 }
 
 /** Call for an update of a row that does not exist. A take must not pass for done, so this throws `SoldOut` if there is one. */

@@ -140,6 +140,8 @@ export const FROZEN_NAMES: Readonly<Record<string, readonly string[]>> = {
     'intersect',
     'minus',
   ),
+  /** A bundle passes a clock of its own release to `engine.walk`, which calls these on it. */
+  Clock: membersOf<Clock>('actors', 'firstRun', 'remove'),
   Write: membersOf<Write>('then', 'catch', 'dots', 'currentDots', 'currentTime', 'hasMade', 'waitingFor'),
   Entry: membersOf<Entry>('actor', 'n', 'time', 'kind', 'body', 'expires'),
   StoredRecord: membersOf<StoredRecord>('entries', 'liveOf', 'summary', 'tombstones'),

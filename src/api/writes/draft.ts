@@ -16,7 +16,7 @@ import type { Lists } from '../../../crdts/lists/list-counts.ts';
 import { MemoryStore } from '../../../crdts/ordered/memory.ts';
 import { endOfPrefix, keyPrefixOf, type Path } from '../../../crdts/encoding/path.ts';
 import { type Entry, NO_BYTES } from '../../../crdts/records/record.ts';
-import { runAt } from '../../../crdts/rows/run.ts';
+import { rowEditsAt } from '../../../crdts/rows/row-edits.ts';
 import { defaultTime, restoredTime } from '../../../crdts/causality/timestamp.ts';
 import { BATCH_BYTES_MAX, BATCH_OPERATIONS_MAX } from '../../runtime/node/limits.ts';
 
@@ -45,7 +45,7 @@ export class Draft {
   readonly #dots: Dot[] = [];
   /** How many edits have been applied to the overlay. */
   #triedCount = 0;
-  /** The index of the last edit or run of each key, by the start of its paths. */
+  /** The index of the last edit or `RowEdits` of each key, by the start of its paths. */
   readonly #lastEdits = new Map<Path, number>();
   readonly #records = new Map<Path, readonly Entry[]>();
   /** The paths of `#records`, in order. */
@@ -114,14 +114,14 @@ export class Draft {
   /** The edits' dots count up from `first`, if it is given. Throws `BatchTooLarge`, after which the draft is unusable. */
   add(edits: readonly Edit[], first?: Dot): void {
     for (let at = 0; at < edits.length; ) {
-      const run = runAt(edits, at);
-      this.#lastEdits.set(keyPrefixOf(run?.map ?? edits[at]!.path), this.edits.length);
-      for (let field = 0; field < (run?.fields.length ?? 1); field++, at++) {
+      const rowEdits = rowEditsAt(edits, at);
+      this.#lastEdits.set(keyPrefixOf(rowEdits?.map ?? edits[at]!.path), this.edits.length);
+      for (let field = 0; field < (rowEdits?.fields.length ?? 1); field++, at++) {
         const edit = edits[at]!;
         if (first !== undefined) this.#dots[this.edits.length] = { actor: first.actor, n: first.n + at };
         this.edits.push(edit);
         // Evaluate against an empty record, which gives the size without a read.
-        const written = run?.fields[field] ?? edit.decide([], this.#dotOf(this.edits.length));
+        const written = rowEdits?.fields[field] ?? edit.decide([], this.#dotOf(this.edits.length));
         this.#byteCount += edit.path.length + (written?.body.length ?? 0);
         if (this.edits.length > this.#max.operations || this.#byteCount > this.#max.bytes) throw tooLarge();
       }

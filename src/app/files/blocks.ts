@@ -1,6 +1,6 @@
 /**
- * Contents in memory. A *block* is a run of chunks of about 1 MB: the unit that is read from a Blob, verified, kept in
- * IndexedDB and given to a stream. A transfer holds one or two blocks, and up to four more on a fast line.
+ * Contents in memory. A *block* is a sequence of chunks of about 1 MB: the unit that is read from a Blob, verified,
+ * kept in IndexedDB and given to a stream. A transfer holds one or two blocks, and up to four more on a fast line.
  */
 import { concat } from '../../../crdts/encoding/bytes.ts';
 import { HearsayError } from '../../../crdts/errors/error.ts';

@@ -37,7 +37,7 @@ import { Drafting } from '../../api/store/space/drafting.ts';
 import type { SpaceContext } from '../../api/store/space/context.ts';
 import type { ResolvedWriteOptions } from '../../api/types/hosts.ts';
 import type { WritingHost } from '../../api/store/space/store-host.ts';
-import { renamed, runsOf, type UndoLineage } from '../../api/store/space/undo-lineage.ts';
+import { renamed, rangesOf, type UndoLineage } from '../../api/store/space/undo-lineage.ts';
 import { batchNumberOf, isProvisional, provisionalDot } from '../../api/store/space/provisional.ts';
 import { intentOf } from '../forwarded-writes/intent.ts';
 import { renaming, withKept } from '../leader/forward-kept.ts';
@@ -332,7 +332,7 @@ export class Following implements WritingHost, Successor {
     const pending = pendingOf(note.runs);
     if (pending === undefined) return;
     // A pending write may have no dots yet, so the note names it by its number.
-    pending.forwarded.note = renamed(note, (write) => pendingOf(write)?.forwarded.number ?? runsOf(write));
+    pending.forwarded.note = renamed(note, (write) => pendingOf(write)?.forwarded.number ?? rangesOf(write));
     pending.onNoteStored = stored;
   }
 

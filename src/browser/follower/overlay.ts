@@ -19,7 +19,7 @@ import type { Entry } from '../../../crdts/records/record.ts';
 import { Draft, type DraftBase } from '../../api/writes/draft.ts';
 import { isProvisional, provisionalDot } from '../../api/store/space/provisional.ts';
 import { editOf, withReplaced } from '../forwarded-writes/intent.ts';
-import { dotsOfRuns, ForwardedWriteResults } from '../forwarded-writes/results.ts';
+import { dotsOfRanges, ForwardedWriteResults } from '../forwarded-writes/results.ts';
 import { ShownValues } from '../forwarded-writes/shown.ts';
 import type { Marks } from '../../platform/storage/indexeddb/rolling-log.ts';
 import type { ForwardedWrite } from '../tabs/tabs.ts';
@@ -168,8 +168,8 @@ export class Overlay {
   /** Returns a forwarded write's dots if the mirror has them. */
   dotsOf(number: number, formerDots: readonly Dot[]): readonly Dot[] | undefined {
     if (number > this.mark) return undefined;
-    const runs = this.results?.of(number)?.runs;
-    if (runs !== undefined) return dotsOfRuns(runs);
+    const ranges = this.results?.of(number)?.runs;
+    if (ranges !== undefined) return dotsOfRanges(ranges);
     // A leader stores no results for its own writes. If this tab's last commit as leader has succeeded after all, the mirror
     // has the write under its former dots.
     const [first] = formerDots;

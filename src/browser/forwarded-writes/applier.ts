@@ -33,13 +33,13 @@ import { renamed } from '../../api/store/space/undo-lineage.ts';
 import { editOf, type Intent, withDependencies, withReplaced } from './intent.ts';
 import {
   type Addition,
-  clockOfRuns,
-  dotsOfRuns,
+  clockOfRanges,
+  dotsOfRanges,
   earlierOf,
   type ForwardedWriteResult,
   ForwardedWriteResults,
   resultKeysExcept,
-  toRuns,
+  toRanges,
 } from './results.ts';
 import { type Made, ShownValues } from './shown.ts';
 import { type Done, type Earlier, errorOf, type ForwardedWrite, serializeError } from '../tabs/tabs.ts';
@@ -138,7 +138,7 @@ export class ForwardedWriteApplier {
     // yet.
     await this.#node.flush();
     if (result.runs === undefined) return { number, isRepeated: true };
-    const dots = dotsOfRuns(result.runs);
+    const dots = dotsOfRanges(result.runs);
     const { earlier } = result;
     if (w === undefined) return { number, dots, acknowledged: [], earlier };
     const { acknowledged } = await this.replicate(dots, { copies: w, timeoutMs }, earlier);
@@ -157,7 +157,7 @@ export class ForwardedWriteApplier {
     // their prefixes waits for those. The write may throw, so it comes before the promise that would be left unhandled.
     const reliesOn = earlier.prefixes;
     const removals = reliesOn.length > 0 ? this.#host.write([], { w, timeoutMs, reliesOn }) : undefined;
-    const replicating = quorum.replicateWith(dots, clockOfRuns(earlier.runs), options);
+    const replicating = quorum.replicateWith(dots, clockOfRanges(earlier.runs), options);
     const [, replication] = await Promise.all([removals, replicating]);
     return replication;
   }
@@ -245,9 +245,9 @@ export class ForwardedWriteApplier {
   #storeUndoNote(note: NonNullable<ForwardedWrite['note']>, results: ForwardedWriteResults): boolean {
     let areDotsKnown = true;
     const withDots = renamed(note, (write) => {
-      const runs = typeof write === 'number' ? results.of(write)?.runs : write;
-      if (runs === undefined) areDotsKnown = false;
-      return runs ?? [];
+      const ranges = typeof write === 'number' ? results.of(write)?.runs : write;
+      if (ranges === undefined) areDotsKnown = false;
+      return ranges ?? [];
     });
     if (!areDotsKnown) return false;
     // Storing the note fails only if the store fails, and the undo's write then reports that.
@@ -282,7 +282,7 @@ export class ForwardedWriteApplier {
     const write = this.#host.write(shortage === undefined ? edits : [shortage], writeOptions);
     const events = what.map((_, index) => made.dotsByEdit[index]?.n ?? 0);
     const time = this.#timeOf(edits, made.dots);
-    return { writes: [write], result: { number, runs: toRuns(write.dots), time, events, additions: made.additions } };
+    return { writes: [write], result: { number, runs: toRanges(write.dots), time, events, additions: made.additions } };
   }
 
   /**
@@ -340,12 +340,12 @@ export class ForwardedWriteApplier {
     if (result === undefined || result.error !== undefined)
       throw new HearsayError('WriteRefused', 'The write depends on an earlier one that was rejected.');
     const final = results.finalOf(dot);
-    // If the edit has got no dot, the first event of each run stands for the earlier forwarded write.
+    // If the edit has got no dot, the first event of each range stands for the earlier forwarded write.
     const own = final === undefined ? (result.runs ?? []).map(([actor, n]) => ({ actor, n })) : [final];
     // The earlier forwarded write may have skipped what another tab had done already. This write then depends on that
     // tab's write too.
     const hasSkipped = final === undefined || result.events?.includes(0) === true;
-    return hasSkipped ? [...own, ...dotsOfRuns(result.earlier?.runs ?? [])] : own;
+    return hasSkipped ? [...own, ...dotsOfRanges(result.earlier?.runs ?? [])] : own;
   }
 
   /** Returns the latest timestamp among the entries that these edits have written under `dots`. Additions do not count. */
@@ -396,7 +396,7 @@ export class ForwardedWriteApplier {
       const write = host.write(batch, writeOptions);
       writes.push(write);
     } while (edits.length > 0);
-    return { writes, result: { number, runs: toRuns(writes.flatMap(({ dots }) => dots)) } };
+    return { writes, result: { number, runs: toRanges(writes.flatMap(({ dots }) => dots)) } };
   }
 
   // ---------------------------------------------------------------- marks and results

@@ -13,10 +13,10 @@ import type { Clock } from '../../../crdts/causality/clock.ts';
 import type { Key, OrderedStore } from '../../../crdts/ordered/store.ts';
 import { endOfKeys } from '../../../crdts/ordered/stored-map.ts';
 import type { Chain, Totals } from '../../../crdts/types/counter.ts';
-import { type Addition, clockOfRuns, toRuns } from './results.ts';
-import type { DotRuns } from '../tabs/tabs.ts';
+import { type Addition, clockOfRanges, toRanges } from './results.ts';
+import type { DotRanges } from '../tabs/tabs.ts';
 
-/** Followed by the chain's actor and first event. The value is the runs of its `Units` as JSON. */
+/** Followed by the chain's actor and first event. The value is the ranges of its `Units` as JSON. */
 const CANCELLED: Key = 'h\0\0c';
 /** A chain matters only until the resets that are on their way have arrived. */
 const CHAINS_MAX = 1_000;
@@ -24,7 +24,10 @@ const CHAINS_MAX = 1_000;
 /** The units of each total. A clock serves as a set of intervals. */
 type Units = Record<keyof Totals, Clock>;
 
-const unitsOf = ([plus = [], minus = []]: DotRuns[]): Units => ({ plus: clockOfRuns(plus), minus: clockOfRuns(minus) });
+const unitsOf = ([plus = [], minus = []]: DotRanges[]): Units => ({
+  plus: clockOfRanges(plus),
+  minus: clockOfRanges(minus),
+});
 
 export class Cancelled {
   readonly #store: OrderedStore | undefined;
@@ -34,7 +37,7 @@ export class Cancelled {
   constructor(store?: OrderedStore) {
     this.#store = store;
     for (const [key, bytes] of store?.range(CANCELLED, endOfKeys(CANCELLED)) ?? [])
-      this.#chains.set(key, unitsOf(JSON.parse(decodeUtf8(bytes)) as DotRuns[]));
+      this.#chains.set(key, unitsOf(JSON.parse(decodeUtf8(bytes)) as DotRanges[]));
   }
 
   /** Adds the start of a chain and some later additions. Returns all that is cancelled of it. */
@@ -52,7 +55,7 @@ export class Cancelled {
   /** Call while the commit of the reset is open. */
   save(): void {
     for (const [key, { plus, minus }] of this.#unsaved)
-      this.#store?.put(key, encodeUtf8(JSON.stringify([plus, minus].map(toRuns))));
+      this.#store?.put(key, encodeUtf8(JSON.stringify([plus, minus].map(toRanges))));
     this.#unsaved.clear();
     for (const key of this.#chains.keys()) {
       if (this.#chains.size <= CHAINS_MAX) break;

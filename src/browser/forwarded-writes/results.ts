@@ -19,7 +19,7 @@ import { endOfKeys } from '../../../crdts/ordered/stored-map.ts';
 import { defaultTime } from '../../../crdts/causality/timestamp.ts';
 import { batchNumberOf, editIndexOf } from '../../api/store/space/provisional.ts';
 import type { Write } from '../../runtime/node/write.ts';
-import type { DotRuns, Earlier, SerializedError } from '../tabs/tabs.ts';
+import type { DotRanges, Earlier, SerializedError } from '../tabs/tabs.ts';
 
 /** Followed by the tab's name, a space and the write's number. The value is a `ForwardedWriteResult` as JSON. */
 const RESULTS: Key = 'h\0\0b';
@@ -32,7 +32,8 @@ export type Addition = readonly [path: Path, dot: Dot, amount: number, total: nu
  */
 export interface ForwardedWriteResult {
   readonly number: number;
-  readonly runs?: DotRuns;
+  /** The dots of the write. The field is stored under this name. */
+  readonly runs?: DotRanges;
   readonly earlier?: Earlier | undefined;
   /** The batch's timestamp. */
   readonly time?: number | undefined;
@@ -87,8 +88,8 @@ export class ForwardedWriteResults {
 
   /** Returns the dot that the edit with this provisional dot has got, if any. */
   finalOf(provisional: Dot): Dot | undefined {
-    const { runs, events } = this.#results.get(batchNumberOf(provisional)) ?? {};
-    const actor = runs?.[0]?.[0];
+    const { runs: ranges, events } = this.#results.get(batchNumberOf(provisional)) ?? {};
+    const actor = ranges?.[0]?.[0];
     const n = events?.[editIndexOf(provisional)];
     return actor && n ? { actor, n } : undefined;
   }
@@ -137,15 +138,15 @@ export class ForwardedWriteResults {
   }
 
   #index(result: ForwardedWriteResult): void {
-    const { number, runs, error, additions = [] } = result;
+    const { number, runs: ranges, error, additions = [] } = result;
     this.#results.set(number, result);
-    if (runs === undefined && error === undefined) this.#lastUnknown = Math.max(this.#lastUnknown, number);
-    for (const run of runs ?? []) this.dots.add(...run);
+    if (ranges === undefined && error === undefined) this.#lastUnknown = Math.max(this.#lastUnknown, number);
+    for (const range of ranges ?? []) this.dots.add(...range);
     for (const [path] of additions) this.#adding.set(path, (this.#adding.get(path) ?? new Set()).add(result));
   }
 
   #unindex(result: ForwardedWriteResult): void {
-    for (const run of result.runs ?? []) this.dots.remove(...run);
+    for (const range of result.runs ?? []) this.dots.remove(...range);
     for (const [path] of result.additions ?? []) {
       const adding = this.#adding.get(path);
       if (adding?.delete(result) && adding.size === 0) this.#adding.delete(path);
@@ -159,10 +160,10 @@ export function resultKeysExcept(store: OrderedStore, tabs: readonly string[]): 
   return keys.filter((key) => !tabs.includes(key.slice(RESULTS.length, key.indexOf(' '))));
 }
 
-export function toRuns(dots: readonly Dot[] | Clock): DotRuns {
-  const runs: [Actor, number, number][] = [];
-  (dots instanceof Clock ? dots : clockOf(dots)).forEach((actor, from, to) => runs.push([actor, from, to]));
-  return runs;
+export function toRanges(dots: readonly Dot[] | Clock): DotRanges {
+  const ranges: [Actor, number, number][] = [];
+  (dots instanceof Clock ? dots : clockOf(dots)).forEach((actor, from, to) => ranges.push([actor, from, to]));
+  return ranges;
 }
 
 /** Returns the events that these writes rely on, or undefined if they have skipped nothing. */
@@ -171,13 +172,13 @@ export function earlierOf(writes: readonly Write[]): Earlier | undefined {
   if (all.length === 0) return undefined;
   const events = new Clock();
   for (const reliance of all) events.addAll(reliance.events);
-  return { runs: toRuns(events), prefixes: [...new Set(all.flatMap(({ prefixes = [] }) => prefixes))] };
+  return { runs: toRanges(events), prefixes: [...new Set(all.flatMap(({ prefixes = [] }) => prefixes))] };
 }
 
-export function clockOfRuns(runs: DotRuns): Clock {
+export function clockOfRanges(ranges: DotRanges): Clock {
   const clock = new Clock();
-  for (const run of runs) clock.add(...run);
+  for (const range of ranges) clock.add(...range);
   return clock;
 }
 
-export const dotsOfRuns = (runs: DotRuns): Dot[] => [...dotsOf(clockOfRuns(runs))];
+export const dotsOfRanges = (ranges: DotRanges): Dot[] => [...dotsOf(clockOfRanges(ranges))];

@@ -25,7 +25,7 @@ import { pathOfNode, recordOf } from '../../core/cluster/node-record.ts';
 import { SLICE_RECORDS } from '../../core/replica/data/removals.ts';
 import type { Overwrites } from '../../core/sync/upload/overwrites.ts';
 import { isProvisional } from '../../api/store/space/provisional.ts';
-import { type Addition, clockOfRuns, type ForwardedWriteResults, toRuns } from './results.ts';
+import { type Addition, clockOfRanges, type ForwardedWriteResults, toRanges } from './results.ts';
 import type { Shown } from '../tabs/tabs.ts';
 import { Cancelled } from './cancelled.ts';
 
@@ -48,7 +48,7 @@ export function shownUnder(engine: Engine, prefix: Path, recordsMax = Number.POS
   for (const [path, row] of engine.records(prefix, endOfPrefix(prefix)))
     if (isPresent(path, row.entries, 0) && rows.push([path, row]) > recordsMax) break;
   const shown = { ...shownIn(rows), paths: rows.slice(0, LISTED_REMOVALS_MAX + 1).map(([path]) => path) };
-  return rows.length > recordsMax ? { ...shown, runs: toRuns(engine.clock) } : shown;
+  return rows.length > recordsMax ? { ...shown, runs: toRanges(engine.clock) } : shown;
 }
 
 type Records = readonly (readonly [Path, { readonly entries: readonly Entry[] }])[];
@@ -63,7 +63,7 @@ function shownIn(records: Records): Shown {
     if (typeOf(path) === 'counter') chains.push([path, live.map(chainOf)]);
     if (live.length > 0) times.push([path, live.map(({ time }) => time)]);
   }
-  return { runs: dots.length > 1 ? toRuns(dots) : dots.map(({ actor, n }) => [actor, n, n]), chains, times };
+  return { runs: dots.length > 1 ? toRanges(dots) : dots.map(({ actor, n }) => [actor, n, n]), chains, times };
 }
 
 /** The events that the earlier edits of the same forwarded write have made. */
@@ -96,14 +96,14 @@ export class ShownValues {
   #device: ReadonlySet<Actor> | undefined;
 
   constructor(
-    { runs, chains, times }: Shown,
+    { runs: ranges, chains, times }: Shown,
     since: number,
     results: ForwardedWriteResults,
     engine: Engine,
     made?: Made,
   ) {
     this.#actors = results.areKnownSince(since) ? undefined : actorsOfDevice(engine);
-    this.#dots = clockOfRuns(runs);
+    this.#dots = clockOfRanges(ranges);
     this.#chains = new Map(chains);
     this.#times = new Map(times);
     this.#engine = engine;

@@ -16,7 +16,7 @@ import type { Frame } from '../../platform/storage/indexeddb/rolling-log.ts';
 import type { Level } from '../../core/quorum/levels.ts';
 import type { LostSpace } from '../../api/types/device.ts';
 import type { StoreStatus } from '../../api/types/status.ts';
-import type { Runs, UndoLineage } from '../../api/store/space/undo-lineage.ts';
+import type { WriteRanges, UndoLineage } from '../../api/store/space/undo-lineage.ts';
 import type { Intent } from '../forwarded-writes/intent.ts';
 
 /** Raise it when followers begin to rely on something new in their leader. They then take the lead from older tabs. */
@@ -49,14 +49,15 @@ export interface ForwardedWrite {
   /** The number of the tab's first forwarded write that `shown` does not include. */
   readonly since?: number;
   /** For an undo or redo. It names this tab's unanswered writes by their numbers. Earlier versions ignore it. */
-  note?: UndoLineage<Runs | number>;
+  note?: UndoLineage<WriteRanges | number>;
 }
 
-export type DotRuns = readonly (readonly [actor: Actor, from: number, to: number])[];
+/** Fields that have this type are called `runs`, because released tabs send and store them under that name. */
+export type DotRanges = readonly (readonly [actor: Actor, from: number, to: number])[];
 
 /** What the tab's copy of the store had in the records that a forwarded write replaces (shown.ts). */
 export interface Shown {
-  readonly runs: DotRuns;
+  readonly runs: DotRanges;
   readonly chains: readonly (readonly [counter: Path, readonly Chain[]])[];
   /** The timestamps of the values in the other records. Earlier releases omit them. */
   readonly times?: readonly (readonly [Path, readonly number[]])[];
@@ -84,7 +85,7 @@ export type Done = { readonly number: number } & (
 
 /** A write's `Reliance`, in a form that can be sent and stored. */
 export interface Earlier {
-  readonly runs: DotRuns;
+  readonly runs: DotRanges;
   readonly prefixes: readonly Path[];
 }
 

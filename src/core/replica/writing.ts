@@ -13,7 +13,7 @@ import type { Edit } from '../../../crdts/engine/engine.ts';
 import { deletedNames } from '../../../crdts/records/deleted-names.ts';
 import { type Path, SYSTEM } from '../../../crdts/encoding/path.ts';
 import { NO_BYTES, ofKind, pushed, without, TOMBSTONE } from '../../../crdts/records/record.ts';
-import type { Run, TimedValue } from '../../../crdts/records/records.ts';
+import type { RowEdits, TimedValue } from '../../../crdts/records/records.ts';
 import { HybridTime } from '../../../crdts/causality/timestamp.ts';
 import { eventsOf } from '../../../crdts/records/origin.ts';
 import type { WriterId } from '../cluster/identity.ts';
@@ -74,10 +74,10 @@ export class Writing {
       // ⚑ refusal-whole: the events of a leaf's batch are recognised by their timestamp.
       if (isLeaf) time ??= this.#time.next(this.#wallMs);
       const count = dots.length;
-      const run = this.#parts.core.engine.newRowAt(edits, at);
-      if (run !== undefined) {
-        this.#addRow(run, time, dots);
-        at += run.edits.length - 1;
+      const rowEdits = this.#parts.core.engine.newRowAt(edits, at);
+      if (rowEdits !== undefined) {
+        this.#addRow(rowEdits, time, dots);
+        at += rowEdits.edits.length - 1;
       } else if (edit.origin !== undefined) {
         const { core } = this.#parts;
         const events = eventsOf(edit, time ?? this.#time.next(this.#wallMs), () => core.engine.read(edit.path).entries);
@@ -93,12 +93,12 @@ export class Writing {
     return dots;
   }
 
-  #addRow(run: Run, time: number | undefined, dots: Dot[]): void {
+  #addRow(rowEdits: RowEdits, time: number | undefined, dots: Dot[]): void {
     const { core, history, written } = this.#parts;
     const wallMs = this.#wallMs;
     let at = dots.length;
-    (history ?? core.engine).addRow(run, () => time ?? this.#time.next(wallMs), dots);
-    for (const { path } of run.edits) written(path, dots[at++]!);
+    (history ?? core.engine).addRow(rowEdits, () => time ?? this.#time.next(wallMs), dots);
+    for (const { path } of rowEdits.edits) written(path, dots[at++]!);
   }
 
   /** ⚑ refusal-follows: a leaf's delete writes one tombstone for each name of the values that it has seen. */

@@ -42,9 +42,9 @@ import { DEFICIT_KEY, FINGERPRINT_KEY } from '../../../crdts/engine/key-layout.t
 /** Limits for one piece of records, which is read in one step of about 2 ms. */
 const PIECE_RECORDS = 500;
 const PIECE_BYTES = 128 * 1024;
-/** Dots read from the index per step, and runs of dots per `alive` piece (at most 100 kB). */
+/** Dots read from the index per step, and ranges of dots per `alive` piece (at most 100 kB). */
 const STEP_DOTS = 2_000;
-const PIECE_RUNS = 20_000;
+const PIECE_RANGES = 20_000;
 
 /**
  * Yields the pieces of the default space of `store`, which must not change meanwhile. Yields null for a step that produced no
@@ -229,20 +229,20 @@ class RecordsPiece {
 function* alive(engine: Engine, clock: Clock, tally: Tally): Generator<BackupPiece | null> {
   let from = '';
   let held = new Clock();
-  let runs = 0;
+  let ranges = 0;
   let last: { actor: Actor; n: number } | undefined;
   for (;;) {
     const page = engine.indexed(STEP_DOTS, last);
     for (const { actor, n } of page) {
       if (!clock.has(actor, n)) continue;
       tally.dots++;
-      if (!held.has(actor, n - 1)) runs++;
+      if (!held.has(actor, n - 1)) ranges++;
       held.add(actor, n);
     }
     last = page.at(-1);
     const isLast = page.length < STEP_DOTS;
     const to = isLast || last === undefined ? null : keyOfDot(last.actor, last.n + 1);
-    if (!isLast && runs < PIECE_RUNS) {
+    if (!isLast && ranges < PIECE_RANGES) {
       yield null;
       continue;
     }
@@ -250,7 +250,7 @@ function* alive(engine: Engine, clock: Clock, tally: Tally): Generator<BackupPie
     if (to === null) return;
     from = to;
     held = new Clock();
-    runs = 0;
+    ranges = 0;
   }
 }
 

@@ -17,8 +17,8 @@ const IDLE_LAG_MS = 60_000;
 const BUSY_LAG_MS = 1_000;
 
 /**
- * By member id: the runs of the leaf's dots that the member lacks, besides the unsent ones (unsent-writes.ts). Null if that
- * is unknown.
+ * By member id: the ranges of the leaf's dots that the member lacks, besides the unsent ones (unsent-writes.ts). Null
+ * if that is unknown.
  */
 export type Lacking = Readonly<Record<string, readonly (readonly [actor: Actor, from: number, to: number])[] | null>>;
 

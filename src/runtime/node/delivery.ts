@@ -13,8 +13,10 @@ import { UnsentWrites } from '../leaves/unsent-writes.ts';
 import type { GroupCommit } from './group-commit.ts';
 import type { NodeState, ReplicaView } from './replica-view.ts';
 
-/** Of a member that lacks more runs of dots than this, nothing is stored. Each run adds about 50 bytes to a commit. */
-const LACKING_RUNS_MAX = 32;
+/**
+ * Of a member that lacks more ranges of dots than this, nothing is stored. Each range adds about 50 bytes to a commit.
+ */
+const LACKING_RANGES_MAX = 32;
 
 export interface DeliveryParts {
   readonly node: ReplicaView & { readonly state: NodeState };
@@ -168,14 +170,14 @@ export class Delivery {
 
   #lackingBesides(unsent: Clock): Lacking {
     const { advertised, members } = this.#node.subject();
-    const runsOf = (member: string): Lacking[string] => {
+    const rangesOf = (member: string): Lacking[string] => {
       const dots = advertised?.clockOf(member)?.behind.minus(unsent);
-      if (dots === undefined || dots.intervalCount > LACKING_RUNS_MAX) return null;
-      const runs: [Actor, number, number][] = [];
-      dots.forEach((...run) => runs.push(run));
-      return runs;
+      if (dots === undefined || dots.intervalCount > LACKING_RANGES_MAX) return null;
+      const ranges: [Actor, number, number][] = [];
+      dots.forEach((...range) => ranges.push(range));
+      return ranges;
     };
-    return Object.fromEntries(members.map((member) => [member, runsOf(member)]));
+    return Object.fromEntries(members.map((member) => [member, rangesOf(member)]));
   }
 
   #updateUnsent(): void {

@@ -206,7 +206,7 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     options: { ...VOTING, tabs: 2 },
     seed: 10,
     replay: [6, 7, 8, 9],
-    patches: [['browser/forwarded-writes/applier', 'dotsOfRuns(result.runs)', '[]']],
+    patches: [['browser/forwarded-writes/applier', 'dotsOfRanges(result.runs)', '[]']],
   },
   {
     law: 'Law8',

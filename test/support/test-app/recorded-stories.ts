@@ -63,7 +63,7 @@ export const RECORDED_STORIES: readonly RecordedStory[] = [
     // browser/forwarded-writes.test.ts has a case that needs the dependency.
     patches: [
       ['browser/forwarded-writes/shown', 'this.#repeatedRemoval(path, entries, unseen)', 'null'],
-      ['browser/forwarded-writes/applier', 'dotsOfRuns(result.earlier?.runs ?? [])', '[]'],
+      ['browser/forwarded-writes/applier', 'dotsOfRanges(result.earlier?.runs ?? [])', '[]'],
     ],
   },
   {

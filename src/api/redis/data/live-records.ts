@@ -1,8 +1,8 @@
 /**
- * Scans the records of a space without their tombstones, and remembers long runs of those as *gaps*.
+ * Scans the records of a space without their tombstones, and remembers long stretches of those as *gaps*.
  *
- * Nearly every command looks for a record of its key, to learn the type. Tombstones stay while a member is off, so a queue
- * may begin with a million of them. Without gaps, each command would read them all.
+ * Nearly every command looks for a record of its key, to learn the type. Tombstones stay while a member is off, so a
+ * queue may begin with a million of them. Without gaps, each command would read them all.
  *
  * Invariant: after `refresh`, no gap contains a record with a value.
  */
@@ -14,8 +14,8 @@ import { BYTES } from '../../../../crdts/encoding/value.ts';
 import type { Replica } from '../../../core/replica/replica.ts';
 import { PlainKeys } from './plain-keys.ts';
 
-/** A seek costs about as much as reading a shorter run. */
-const RUN_RECORDS = 16;
+/** A seek costs about as much as reading a shorter stretch. */
+const GAP_RECORDS_MIN = 16;
 /** Beyond either, all gaps are forgotten. */
 const GAPS_MAX = 4_096;
 const CHANGES_MAX = 10_000;
@@ -111,32 +111,32 @@ export class LiveRecords {
     end: Path,
     budget: Budget,
   ): Generator<readonly [Path, readonly Entry[]]> {
-    // The current run of tombstones began here. So many of them are neither in a gap nor paid for.
-    let runFrom = start;
-    let runCount = 0;
+    // The current stretch of tombstones began here. So many of them are neither in a gap nor paid for.
+    let stretchFrom = start;
+    let stretchCount = 0;
     for (let at = start; at < end; ) {
       const gap = this.#gaps[this.#indexAt(at)];
       const stop = gap !== undefined && gap.from < end ? gap.from : end;
       for (const record of at < stop ? host.scan(at, stop) : []) {
         const [path, entries] = record;
         if (hasLiveEntry(entries, 0)) {
-          budget.spend(runCount + workOf(entries));
-          runFrom = `${path}\0`;
-          runCount = 0;
+          budget.spend(stretchCount + workOf(entries));
+          stretchFrom = `${path}\0`;
+          stretchCount = 0;
           yield record;
           continue;
         }
-        runCount++;
-        if (runCount < RUN_RECORDS) continue;
-        this.#remember(runFrom, `${path}\0`);
-        runCount = 0;
-        budget.spendOnce(RUN_RECORDS);
+        stretchCount++;
+        if (stretchCount < GAP_RECORDS_MIN) continue;
+        this.#remember(stretchFrom, `${path}\0`);
+        stretchCount = 0;
+        budget.spendOnce(GAP_RECORDS_MIN);
       }
       at = stop === end ? end : gap!.to;
       // This joins the gaps that a record has split, once that record is deleted too.
-      if (stop !== end && runFrom < gap!.from) this.#remember(runFrom, at);
+      if (stop !== end && stretchFrom < gap!.from) this.#remember(stretchFrom, at);
     }
-    budget.spend(1 + runCount);
+    budget.spend(1 + stretchCount);
   }
 
   /** Adds a gap, and merges it with those that it overlaps or touches. */

@@ -86,7 +86,7 @@ const mapOf = (row: RowName): Path => typed(keyPrefix(keyOf(row)), 'map');
 const belongingsOf = (row: RowName): Belongings<Path> => belongingsAt(keyOf(row), row.collection.description);
 
 export class Purge {
-  /** The least time between two runs. Each reads all notes, so a series of deletes must not start one for each. */
+  /** The least time between two passes. Each reads all notes, so a series of deletes must not start one for each. */
   pauseMs = 0;
   readonly #space: LocalSpace;
   readonly #notes: TrashNotes;

@@ -15,20 +15,21 @@ import type { Node } from '../../../runtime/node/node.ts';
 const LINEAGES: Key = 'h\0\0n';
 
 /** The dots of one write. */
-export type Runs = readonly (readonly [actor: Actor, from: number, to: number])[];
+export type WriteRanges = readonly (readonly [actor: Actor, from: number, to: number])[];
 
 /** A value with its payload as a byte string, or null for an absent one. */
 export type EarlierValue = readonly [body: string, expires: number] | null;
 
 /** A value that an undo or redo has written back. */
-export interface Restored<Name = Runs> {
+export interface Restored<Name = WriteRanges> {
   readonly path: Path;
   /** The write that had made the value, then the write before that, and so on. Each has the value that it replaced. */
   readonly origins: readonly (readonly [write: Name, before: EarlierValue])[];
 }
 
 /** `Name` identifies a write. A stored lineage has its dots. */
-export interface UndoLineage<Name = Runs> {
+export interface UndoLineage<Name = WriteRanges> {
+  /** The undo's own write. Release 0.2.0 has stored it under this name, which stands for ranges of dots. */
   readonly runs: Name;
   /** The write that this one has reverted, then the write that that one has reverted, and so on. */
   readonly reverted: readonly Name[];
@@ -50,10 +51,10 @@ export const renamed = <From, To>(note: UndoLineage<From>, rename: (write: From)
   })),
 });
 
-export function runsOf({ dots }: { readonly dots: readonly Dot[] }): Runs {
-  const runs: Runs[number][] = [];
-  clockOf(dots).forEach((...run) => runs.push(run));
-  return runs;
+export function rangesOf({ dots }: { readonly dots: readonly Dot[] }): WriteRanges {
+  const ranges: WriteRanges[number][] = [];
+  clockOf(dots).forEach((...range) => ranges.push(range));
+  return ranges;
 }
 
 /** The lineage of an undo or redo that has changed counters. */
@@ -70,15 +71,15 @@ export const lineageOf = <Name>(
 
 /** Makes the write of each lineage depend on the write that it has reverted, and on those whose values it has restored. */
 export function adoptLineages(node: Node, notes: readonly UndoLineage[]): void {
-  const dotsIn = (runs: Runs): Dot[] => runs.map(([actor, n]) => ({ actor, n }));
+  const dotsIn = (ranges: WriteRanges): Dot[] => ranges.map(([actor, n]) => ({ actor, n }));
   node.change(({ history }) => {
-    for (const { runs, reverted, restored = [] } of notes) {
-      const [first] = dotsIn(runs);
+    for (const { runs: ranges, reverted, restored = [] } of notes) {
+      const [first] = dotsIn(ranges);
       if (first === undefined || history?.dependencies.of(first) !== undefined) continue;
       const earlier = [reverted[0], ...restored.map(({ origins }) => origins[0]?.[0])];
       history?.dependencies.add(
         first,
-        runs.at(-1)?.[2] ?? first.n,
+        ranges.at(-1)?.[2] ?? first.n,
         earlier.flatMap((each) => dotsIn(each ?? [])),
       );
     }
@@ -100,7 +101,9 @@ export function adoptStoredLineages(node: Node, store: OrderedStore): void {
 /** A corrupt lineage is dropped. */
 function notesIn(bytes: Uint8Array): UndoLineage[] {
   try {
-    return [renamed(JSON.parse(decodeUtf8(bytes)) as UndoLineage, (runs): Runs => runs.map((run) => [...run]))];
+    return [
+      renamed(JSON.parse(decodeUtf8(bytes)) as UndoLineage, (ranges): WriteRanges => ranges.map((range) => [...range])),
+    ];
   } catch {
     return [];
   }

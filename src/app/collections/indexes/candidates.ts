@@ -2,7 +2,7 @@
 import { meetsAll } from '../queries/conditions.ts';
 import type { QueryPlan } from '../queries/query-plan.ts';
 import { rowOfValues, type ValidRow } from '../queries/row-list.ts';
-import { type Fit, isCollated, rangeOf, type Run } from './fit.ts';
+import { type Fit, isCollated, rangeOf, type Combination } from './fit.ts';
 import { PartReader } from './keys.ts';
 import type { StoredSet } from './stored-set.ts';
 
@@ -22,7 +22,10 @@ export interface Candidate {
 
 /** Yields one candidate per row, in any order. Throws `CorruptIndex`, `Malformed`. */
 export function allCandidates(stored: StoredSet, fit: Fit, plan: QueryPlan): Generator<Candidate> {
-  return onePerRow(fit, chained(fit.runs.map((run) => candidatesIn(stored, fit, run, plan, undefined))));
+  return onePerRow(
+    fit,
+    chained(fit.combinations.map((combination) => candidatesIn(stored, fit, combination, plan, undefined))),
+  );
 }
 
 /** Like `allCandidates`, but only those after `after`, in the order of the query. The fit must cover that order. */
@@ -32,20 +35,22 @@ export function sortedCandidates(
   plan: QueryPlan,
   after: ValidRow | undefined,
 ): Generator<Candidate> {
-  const runs = fit.runs.map((run) => inOrder(candidatesIn(stored, fit, run, plan, after), plan, after));
-  return onePerRow(fit, merged(runs, plan));
+  const streams = fit.combinations.map((combination) =>
+    inOrder(candidatesIn(stored, fit, combination, plan, after), plan, after),
+  );
+  return onePerRow(fit, merged(streams, plan));
 }
 
-/** Yields the entries of a run in the order of their groups. The caller may read rows meanwhile. */
+/** Yields the entries of a combination in the order of their groups. The caller may read rows meanwhile. */
 function* candidatesIn(
   stored: StoredSet,
   fit: Fit,
-  run: Run,
+  combination: Combination,
   plan: QueryPlan,
   after: ValidRow | undefined,
 ): Generator<Candidate> {
   const prefix = stored.prefixOf(fit.number);
-  let { start, end } = rangeOf(fit, run, prefix, plan, after);
+  let { start, end } = rangeOf(fit, combination, prefix, plan, after);
   for (let limit = PAGE_MIN; start < end; limit = Math.min(2 * limit, PAGE_MAX)) {
     const page = stored.entries(start, end, { reverse: fit.isReversed, limit });
     for (const [key, kinds] of page) {
@@ -92,11 +97,11 @@ function* inOrder(
   yield* take();
 }
 
-/** Merges runs that are each in the order of the query. */
-function* merged(runs: readonly Generator<Candidate>[], plan: QueryPlan): Generator<Candidate> {
-  if (runs.length < 2) return yield* chained(runs);
-  const middle = runs.length >> 1;
-  const [left, right] = [merged(runs.slice(0, middle), plan), merged(runs.slice(middle), plan)];
+/** Merges streams that are each in the order of the query. */
+function* merged(streams: readonly Generator<Candidate>[], plan: QueryPlan): Generator<Candidate> {
+  if (streams.length < 2) return yield* chained(streams);
+  const middle = streams.length >> 1;
+  const [left, right] = [merged(streams.slice(0, middle), plan), merged(streams.slice(middle), plan)];
   let next = right.next();
   for (const candidate of left) {
     for (; next.done !== true && plan.compare(next.value.values, candidate.values) < 0; next = right.next())
@@ -106,11 +111,11 @@ function* merged(runs: readonly Generator<Candidate>[], plan: QueryPlan): Genera
   for (; next.done !== true; next = right.next()) yield next.value;
 }
 
-function* chained(runs: readonly Generator<Candidate>[]): Generator<Candidate> {
-  for (const run of runs) yield* run;
+function* chained(streams: readonly Generator<Candidate>[]): Generator<Candidate> {
+  for (const stream of streams) yield* stream;
 }
 
-/** A row is in several runs if its set has several of the wanted elements. */
+/** A row is in several streams if its set has several of the wanted elements. */
 function* onePerRow({ set }: Fit, candidates: Generator<Candidate>): Generator<Candidate> {
   if (set === undefined) return yield* candidates;
   const seen = new Set<string>();

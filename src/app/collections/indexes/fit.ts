@@ -5,11 +5,12 @@
  *     query       where done   range, orderBy     ties
  *                 └─ fixed ─┘  └──────── sorted ──────┘
  *
- * A fixed field may have several values, as with `oneOf`. Each combination is a *run* of entries, and the runs are merged. A set must be
- * among the fixed fields, because its rows have several entries.
+ * A fixed field may have several values, as with `oneOf`. Each *combination* of values selects one range of entries,
+ * and the ranges are merged. A set must be among the fixed fields, because its rows have several entries.
  *
  * Entries are in the order of the query only as far as the sorted fields go. Text counts only with the locale 'binary',
- * because `Intl` has no sort keys to store. Entries that agree up to that point are a *group*, which is sorted in memory.
+ * because `Intl` has no sort keys to store. Entries that agree up to that point are a *group*, which is sorted in
+ * memory.
  */
 import type { Key } from '../../../../crdts/ordered/store.ts';
 import { endOfKeys } from '../../../../crdts/ordered/stored-map.ts';
@@ -20,16 +21,16 @@ import { BINARY, isRaw } from '../queries/sorting.ts';
 import { extremesOf, partOf } from './keys.ts';
 import { type Index, PARTS_BYTES_MAX } from './layout.ts';
 
-/** Each run costs a lookup. A field that would multiply them beyond this number is not fixed. */
-const RUNS_MAX = 1_000;
+/** Each combination costs a lookup. A field that would multiply them beyond this number is not fixed. */
+const COMBINATIONS_MAX = 1_000;
 
 /** One value of each fixed field, and its part. */
-export type Run = readonly (readonly [part: string, value: unknown])[];
+export type Combination = readonly (readonly [part: string, value: unknown])[];
 
 export interface Fit extends Index {
   /** The number of leading fields whose values the query lists. */
   readonly fixedCount: number;
-  readonly runs: readonly Run[];
+  readonly combinations: readonly Combination[];
   /** The bounds of the next field. */
   readonly bounds: readonly Condition[];
   /** The number of further fields that the query sorts by. */
@@ -65,10 +66,13 @@ export function bestFit(indexes: readonly Index[], plan: QueryPlan, wanted: 'row
 }
 
 /** True if the fit reads only the rows with certain values of a reference or a unique group. */
-const isSelective = ({ fields, fixedCount, selective, runs }: Fit): boolean =>
+const isSelective = ({ fields, fixedCount, selective, combinations }: Fit): boolean =>
   fields
     .slice(0, fixedCount)
-    .some(([name], at) => selective.includes(name) && runs.every((run) => run[at]![1] !== undefined));
+    .some(
+      ([name], at) =>
+        selective.includes(name) && combinations.every((combination) => combination[at]![1] !== undefined),
+    );
 
 /** Sorting all entries only pays if it spares reading the rows. */
 const isWorthwhile = (fit: Fit, wanted: 'rows' | 'ids'): boolean =>
@@ -77,15 +81,17 @@ const isWorthwhile = (fit: Fit, wanted: 'rows' | 'ids'): boolean =>
 function fitOf(index: Index, plan: QueryPlan): Fit | undefined {
   const { fields, set } = index;
   const fixing: Condition[] = [];
-  let runs: Run[] = [[]];
+  let combinations: Combination[] = [[]];
   for (const [field, direction] of fields) {
     const condition = plan.conditions.find(({ name, values }) => name === field && values !== undefined);
     if (condition === undefined) break;
     const byPart = new Map(condition.values!.map((value) => [partOf(value, direction), value]));
     // A row with a value that has no part is irregular, so the query reads it anyway.
     byPart.delete(undefined);
-    if (runs.length > 1 && byPart.size > 1 && runs.length * byPart.size > RUNS_MAX) break;
-    runs = runs.flatMap((run) => Array.from(byPart, ([part, value]): Run => [...run, [part!, value]]));
+    if (combinations.length > 1 && byPart.size > 1 && combinations.length * byPart.size > COMBINATIONS_MAX) break;
+    combinations = combinations.flatMap((combination) =>
+      Array.from(byPart, ([part, value]): Combination => [...combination, [part!, value]]),
+    );
     fixing.push(condition);
   }
   if (set !== undefined && !fixing.some(({ name }) => name === set)) return undefined;
@@ -101,7 +107,7 @@ function fitOf(index: Index, plan: QueryPlan): Fit | undefined {
   return {
     ...index,
     fixedCount,
-    runs,
+    combinations,
     bounds: conditions.filter(({ name, bound }) => name === free[0]?.[0] && bound !== undefined),
     sortedCount: firstOther < 0 ? free.length : firstOther,
     isReversed,
@@ -115,16 +121,19 @@ function fitOf(index: Index, plan: QueryPlan): Fit | undefined {
 export const isCollated = (name: string, value: unknown, locale: string): boolean =>
   typeof value === 'string' && locale !== BINARY && !isRaw(name);
 
-/** Returns a range with the run's entries of all matching rows after `after`, and maybe others. `prefix` is that of the index. */
+/**
+ * Returns a range with the combination's entries of all matching rows after `after`, and maybe others. `prefix` is that
+ * of the index.
+ */
 export function rangeOf(
   fit: Fit,
-  run: Run,
+  combination: Combination,
   prefix: Key,
   plan: QueryPlan,
   after: ValidRow | undefined,
 ): { start: Key; end: Key } {
   const { locale } = plan;
-  const fixedParts = run.map(([part]) => part).join('');
+  const fixedParts = combination.map(([part]) => part).join('');
   // No stored key is longer, and a store may refuse a longer bound.
   const keyOf = (parts: string): Key => prefix + (fixedParts + parts).slice(0, PARTS_BYTES_MAX);
   let [start, end] = [keyOf(''), endOfKeys(keyOf(''))];
@@ -148,20 +157,25 @@ export function rangeOf(
     if (part !== undefined) narrow(operator.startsWith('gt') ? low : high, part);
   }
   if (after === undefined) return { start, end };
-  const count = comparableCount(fit, run, plan, after);
+  const count = comparableCount(fit, combination, plan, after);
   if (count !== undefined) narrow(fit.isReversed ? 'end' : 'start', groupOf(fit, count, after, locale));
   return { start, end: count === undefined ? start : end };
 }
 
 /**
- * Returns how many sorted fields precede the first fixed one in which the run differs from `row`. Only those tell where the run
- * passes the row. Returns undefined if the whole run sorts before it.
+ * Returns how many sorted fields precede the first fixed one in which the combination differs from `row`. Only those
+ * tell where the combination passes the row. Returns undefined if the whole combination sorts before it.
  */
-function comparableCount(fit: Fit, run: Run, { sorts = [], compare }: QueryPlan, row: ValidRow): number | undefined {
+function comparableCount(
+  fit: Fit,
+  combination: Combination,
+  { sorts = [], compare }: QueryPlan,
+  row: ValidRow,
+): number | undefined {
   let count = 0;
   for (const [name] of sorts) {
     const at = fit.fields.findIndex(([field]) => field === name);
-    const [part, value] = run[at] ?? [];
+    const [part, value] = combination[at] ?? [];
     if (part === undefined) count++;
     // All sets are ties.
     else if (name !== fit.set && part !== partOf(valueIn(row, name), fit.fields[at]![1])) {

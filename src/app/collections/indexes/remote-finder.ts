@@ -79,7 +79,7 @@ export class RemoteFinder {
     }
     // A listing has the order of the ids too, and needs no second request.
     const isListing = wanted === 'rows' && byId !== undefined && plan.conditions.length === 0;
-    if (fit === undefined || isListing || fit.runs.length > INDEX_RANGES_MAX) return undefined;
+    if (fit === undefined || isListing || fit.combinations.length > INDEX_RANGES_MAX) return undefined;
     return this.#findIn(rows, fit, plan, wanted, fit.coversOrder ? count : Number.POSITIVE_INFINITY, options);
   }
 
@@ -103,7 +103,9 @@ export class RemoteFinder {
   ): Promise<Found | undefined> {
     const isSorted = Number.isFinite(count);
     const after = isSorted ? plan.after : undefined;
-    const ranges = fit.runs.map((run) => rangeOf(fit, run, String.fromCharCode(fit.number), plan, after));
+    const ranges = fit.combinations.map((combination) =>
+      rangeOf(fit, combination, String.fromCharCode(fit.number), plan, after),
+    );
     // Candidates are read in pages of 64, 128 and so on, and the last page that is needed must be whole.
     for (let limit = 2 * count + 64; ; limit *= 8) {
       const request = { ranges, reverse: fit.isReversed, limit: Math.min(limit, ALL) };

@@ -227,7 +227,9 @@ class ValidatedRows {
     const fit = bestFit(indexed.layout.indexes, plan, 'rows');
     if (fit === undefined) return undefined;
     try {
-      const ids = fit.runs.flatMap((run) => this.#idsOfRun(indexed, { ...fit, runs: [run], conditions: [] }, plan));
+      const ids = fit.combinations.flatMap((combination) =>
+        this.#idsOfCombination(indexed, { ...fit, combinations: [combination], conditions: [] }, plan),
+      );
       return ids.concat(indexed.exceptions.candidates(conditions).map(({ id }) => id));
     } catch (error) {
       if (!isCorruptIndex(error)) throw error;
@@ -237,9 +239,9 @@ class ValidatedRows {
     }
   }
 
-  #idsOfRun({ stored, ranges }: Indexed, fit: Fit, plan: QueryPlan): readonly string[] {
+  #idsOfCombination({ stored, ranges }: Indexed, fit: Fit, plan: QueryPlan): readonly string[] {
     this.#reader.countReads(1);
-    const key = JSON.stringify(rangeOf(fit, fit.runs[0]!, stored.prefixOf(fit.number), plan, undefined));
+    const key = JSON.stringify(rangeOf(fit, fit.combinations[0]!, stored.prefixOf(fit.number), plan, undefined));
     if (ranges.has(key)) return ranges.get(key)!;
     const ids: string[] = [];
     for (const { values } of allCandidates(stored, fit, plan)) {

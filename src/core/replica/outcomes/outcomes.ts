@@ -32,7 +32,7 @@ import type { WriteFailure } from '../../protocol/terms.ts';
 import type { Core } from '../../sync/core.ts';
 import type { History } from '../../sync/upload/history.ts';
 import type { RefusalInbox } from './refusal-inbox.ts';
-import { refusedDotsOf, RUNS_MAX, stateIn, versionIn, withheldRunsIn } from './stored-refusals.ts';
+import { refusedDotsOf, RANGES_MAX, stateIn, versionIn, withheldRangesIn } from './stored-refusals.ts';
 
 export type BatchOutcome = 'pending' | 'accepted' | WriteFailure['type'];
 
@@ -194,9 +194,9 @@ export class Outcomes {
     const { store } = this.#core.engine;
     const version = versionIn(store);
     if (version === this.#cached?.version) return this.#cached;
-    const lists = [stateIn(store).runs, withheldRunsIn(store)];
-    const [refused, withheld] = lists.map((runs) => refusedDotsOf({ runs })) as [Clock, Clock];
-    const oldest = lists.flatMap((runs) => runs.at(-RUNS_MAX) ?? []);
+    const lists = [stateIn(store).ranges, withheldRangesIn(store)];
+    const [refused, withheld] = lists.map((ranges) => refusedDotsOf({ ranges })) as [Clock, Clock];
+    const oldest = lists.flatMap((ranges) => ranges.at(-RANGES_MAX) ?? []);
     return (this.#cached = {
       version,
       refused,

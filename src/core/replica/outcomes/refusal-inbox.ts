@@ -41,7 +41,7 @@ import {
   type RefusalState,
   refusalsIn,
   refusedDotsOf,
-  RUNS_MAX,
+  RANGES_MAX,
   type StoredRefusal,
   stateIn,
   UNLISTED,
@@ -196,7 +196,7 @@ export class RefusalInbox {
     change(state);
     if (state.bytes > this.#bytesMax) this.#trim(state);
     state.version++;
-    state.runs.splice(0, Math.max(0, state.runs.length - RUNS_MAX));
+    state.ranges.splice(0, Math.max(0, state.ranges.length - RANGES_MAX));
     this.#engine.store.put(REFUSAL_STATE, encodeState(state));
   }
 
@@ -214,7 +214,8 @@ export class RefusalInbox {
       // Local state that belongs to the batch is deleted with it. If that state stayed without the batch's records, it
       // would mean that the app has dismissed them (src/app/collections/orphans/orphans.ts).
       const prefix = UNLISTED + batchOf((records[0] as StoredRefusal).id);
-      for (const { id } of [...records, ...refusalsIn(this.#engine.store, prefix, `${prefix}~`)]) this.#delete(state, id);
+      for (const { id } of [...records, ...refusalsIn(this.#engine.store, prefix, `${prefix}~`)])
+        this.#delete(state, id);
       dropped.push({ ...(records[0] as StoredRefusal), dots, records });
     }
     if (dropped.length > 0) this.#put(state, summaryOf(dropped));
@@ -278,8 +279,8 @@ const placeOf = ({ key, fields, type, element, value }: RefusedRecord): string =
 function addRefusedDots(state: RefusalState, { dots, records }: RefusedBatch): void {
   state.time = Math.max(state.time, timeOf((records[0] as RefusedRecord).id));
   dots.forEach((actor, from, to) => {
-    const last = state.runs.at(-1);
+    const last = state.ranges.at(-1);
     if (last?.actor === actor && last.to + 1 === from) last.to = to;
-    else state.runs.push({ actor, from, to });
+    else state.ranges.push({ actor, from, to });
   });
 }

@@ -30,12 +30,12 @@ import { readChecksummed, withChecksum } from '../../sync/checksummed.ts';
 
 export const REFUSED: Key = 'h\0\0r';
 export const REFUSAL_STATE: Key = 'h\0\0s';
-const WITHHELD_RUNS: Key = 'h\0\0sw';
+const WITHHELD_RANGES: Key = 'h\0\0sw';
 /**
  * How many ranges of refused dots are kept, and how many of withheld dots. The refused dots also tell which notices
  * were copied already. This number exceeds the notices that can be on their way, so that none of those is copied twice.
  */
-export const RUNS_MAX = 2_000;
+export const RANGES_MAX = 2_000;
 /** The prefix of the ids of local state. No release lists such an id among the refused writes. */
 export const UNLISTED = '~';
 
@@ -72,10 +72,10 @@ export interface RefusalState {
    */
   time: number;
   /** The ranges of the latest refused dots, oldest first. They stay when the app dismisses the refused writes. */
-  readonly runs: DotRun[];
+  readonly ranges: DotRange[];
 }
 
-interface DotRun {
+interface DotRange {
   readonly actor: Actor;
   readonly from: number;
   to: number;
@@ -113,28 +113,29 @@ export function* refusalsIn(
 const readRefusal = (reader: Reader): StoredRefusal => ({ ...readBatchRefusal(reader), ...readRecord(reader) });
 
 export const stateIn = (store: OrderedStore): RefusalState =>
-  readChecksummed(store.get(REFUSAL_STATE), readState) ?? { version: 0, bytes: 0, time: 0, runs: [] };
+  readChecksummed(store.get(REFUSAL_STATE), readState) ?? { version: 0, bytes: 0, time: 0, ranges: [] };
 
 function readState(reader: Reader): RefusalState {
-  return { version: reader.varint(), bytes: reader.varint(), time: reader.varint(), runs: readRuns(reader) };
+  return { version: reader.varint(), bytes: reader.varint(), time: reader.varint(), ranges: readRanges(reader) };
 }
 
-function readRuns(reader: Reader): DotRun[] {
-  const runs: DotRun[] = [];
-  while (!reader.done) runs.push({ actor: reader.byteString(8) as Actor, from: reader.varint(), to: reader.varint() });
-  return runs;
+function readRanges(reader: Reader): DotRange[] {
+  const ranges: DotRange[] = [];
+  while (!reader.done)
+    ranges.push({ actor: reader.byteString(8) as Actor, from: reader.varint(), to: reader.varint() });
+  return ranges;
 }
 
-export const withheldRunsIn = (store: OrderedStore): DotRun[] =>
-  readChecksummed(store.get(WITHHELD_RUNS), readRuns) ?? [];
+export const withheldRangesIn = (store: OrderedStore): DotRange[] =>
+  readChecksummed(store.get(WITHHELD_RANGES), readRanges) ?? [];
 
 /** Adds these events to the stored dots that are withheld for good. Adding an event twice is safe. */
 export function noteWithheld(store: OrderedStore, dots: Clock): void {
-  const runs = withheldRunsIn(store);
-  const added = dots.minus(refusedDotsOf({ runs }));
+  const ranges = withheldRangesIn(store);
+  const added = dots.minus(refusedDotsOf({ ranges }));
   if (added.isEmpty) return;
-  added.forEach((actor, from, to) => runs.push({ actor, from, to }));
-  store.put(WITHHELD_RUNS, finishWith(new Writer(), runs.slice(-RUNS_MAX)));
+  added.forEach((actor, from, to) => ranges.push({ actor, from, to }));
+  store.put(WITHHELD_RANGES, finishWith(new Writer(), ranges.slice(-RANGES_MAX)));
   const state = stateIn(store);
   store.put(REFUSAL_STATE, encodeState({ ...state, version: state.version + 1 }));
 }
@@ -155,14 +156,14 @@ export function versionIn(store: OrderedStore): number {
   }
 }
 
-export function encodeState({ version, bytes, time, runs }: RefusalState): Uint8Array {
+export function encodeState({ version, bytes, time, ranges }: RefusalState): Uint8Array {
   const writer = new Writer();
   for (const count of [version, bytes, time]) writer.varint(count);
-  return finishWith(writer, runs);
+  return finishWith(writer, ranges);
 }
 
-function finishWith(writer: Writer, runs: readonly DotRun[]): Uint8Array {
-  for (const { actor, from, to } of runs) {
+function finishWith(writer: Writer, ranges: readonly DotRange[]): Uint8Array {
+  for (const { actor, from, to } of ranges) {
     writer.byteString(actor);
     writer.varint(from);
     writer.varint(to);
@@ -170,8 +171,8 @@ function finishWith(writer: Writer, runs: readonly DotRun[]): Uint8Array {
   return withChecksum(writer.finish());
 }
 
-export function refusedDotsOf({ runs }: Pick<RefusalState, 'runs'>): Clock {
+export function refusedDotsOf({ ranges }: Pick<RefusalState, 'ranges'>): Clock {
   const dots = new Clock();
-  for (const { actor, from, to } of runs) dots.add(actor, from, to);
+  for (const { actor, from, to } of ranges) dots.add(actor, from, to);
   return dots;
 }

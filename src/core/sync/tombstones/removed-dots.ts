@@ -3,7 +3,7 @@
  * offline for a long time which of its values are gone.
  *
  * Encoded as a clock, these dots would need at least two bytes per interval. If 1,000 of 100,000 records were removed,
- * this encoding needs about one byte per removed record. It stores the lengths of the alternating runs of live and
+ * this encoding needs about one byte per removed record. It stores the lengths of the alternating ranges of live and
  * removed dots:
  *
  *     seen      1 2 3 4 5 6 7 8 9 10 …      removed: 4, 5, 9
@@ -18,8 +18,8 @@
 import { malformed, type Reader, Writer } from '../../../../crdts/encoding/bytes.ts';
 import { Clock, gapsIn } from '../../../../crdts/causality/clock.ts';
 
-/** Runs of removed dots per message. Decoding time depends on the runs, and few bytes can encode many. */
-export const GONE_RUNS_MAX = 250_000;
+/** Ranges of removed dots per message. Decoding time depends on the ranges, and few bytes can encode many. */
+export const GONE_RANGES_MAX = 250_000;
 
 /** Lengths are safe integers. */
 const LENGTH_BITS_MAX = 53;
@@ -52,7 +52,7 @@ class BitModel {
   }
 }
 
-/** The model for one kind of run length. Lengths are 0 or more. */
+/** The model for one kind of range length. Lengths are 0 or more. */
 class Lengths {
   readonly #isLonger = Array.from({ length: LENGTH_BITS_MAX }, () => new BitModel());
   readonly #isInUpperHalf = Array.from({ length: LENGTH_BITS_MAX }, () => new BitModel());
@@ -87,21 +87,21 @@ export function inActorOrder(clock: Clock): Clock {
 
 /** Encodes the dots of `seen` that are not in `held`. Returns null if they do not fit one message. */
 export function packGone(seen: Clock, held: Clock): Uint8Array | null {
-  const runs: number[] = [];
+  const ranges: number[] = [];
   let position = 0;
   let end = 0;
   seen.forEach((actor, from, to) => {
     for (const gap of gapsIn(held, actor, from, to)) {
       const start = position + gap.from - from;
-      runs.push(start - end, gap.to - gap.from);
+      ranges.push(start - end, gap.to - gap.from);
       end = start + gap.to - gap.from + 1;
     }
     position += to - from + 1;
   });
-  if (runs.length / 2 > GONE_RUNS_MAX) return null;
-  const packer = new Packer(runs.length / 2);
+  if (ranges.length / 2 > GONE_RANGES_MAX) return null;
+  const packer = new Packer(ranges.length / 2);
   const kinds = [new Lengths(), new Lengths()] as const;
-  runs.forEach((length, i) => kinds[(i % 2) as 0 | 1].code(packer, length));
+  ranges.forEach((length, i) => kinds[(i % 2) as 0 | 1].code(packer, length));
   return packer.finish();
 }
 
@@ -109,19 +109,19 @@ export function packGone(seen: Clock, held: Clock): Uint8Array | null {
 export function readGone(seen: Clock, reader: Reader): Clock {
   const gone = new Clock();
   const count = reader.varint();
-  if (count > GONE_RUNS_MAX) throw malformed('too many removed dots');
+  if (count > GONE_RANGES_MAX) throw malformed('too many removed dots');
   const unpacker = new Unpacker(reader);
   const kinds = [new Lengths(), new Lengths()] as const;
-  // For the current run: the live dots still to skip before it, and the removed dots left in it.
+  // For the current range: the live dots still to skip before it, and the removed dots left in it.
   let before = 0;
   let left = 0;
-  let runs = 0;
+  let ranges = 0;
   seen.forEach((actor, from, to) => {
-    for (let next = from; next <= to && (left > 0 || runs < count); ) {
+    for (let next = from; next <= to && (left > 0 || ranges < count); ) {
       if (left === 0) {
         before = kinds[0].code(unpacker, 0);
         left = kinds[1].code(unpacker, 0) + 1;
-        runs++;
+        ranges++;
       }
       const skipped = Math.min(before, to - next + 1);
       before -= skipped;
@@ -132,7 +132,7 @@ export function readGone(seen: Clock, reader: Reader): Clock {
       next += taken;
     }
   });
-  if (left > 0 || runs < count) throw malformed('removed dots exceed their scope');
+  if (left > 0 || ranges < count) throw malformed('removed dots exceed their scope');
   return gone;
 }
 

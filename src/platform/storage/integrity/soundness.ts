@@ -31,7 +31,7 @@ import {
 } from './lmdb-file.ts';
 
 /** Bytes per read. A read takes about 0.1 ms. */
-const RUN_BYTES = 256 * 1024;
+const EXTENT_BYTES = 256 * 1024;
 /** A read may span this many unneeded pages between two needed ones. */
 const GAP_PAGES = 16;
 /**
@@ -135,13 +135,13 @@ export function* checkInSteps(path: string, database: string): SteppedCheck {
 }
 
 /** Sorts the steps into file order and groups them into reads. */
-function* runsOf(steps: Step[], pageBytes: number): Generator<readonly Step[]> {
+function* extentsOf(steps: Step[], pageBytes: number): Generator<readonly Step[]> {
   steps.sort((a, b) => a.page - b.page);
   for (let from = 0, to = 1; from < steps.length; from = to++) {
     const first = (steps[from] as Step).page;
     for (let last = first; to < steps.length; to++) {
       const { page } = steps[to] as Step;
-      if (page - last > GAP_PAGES || (page - first + 1) * pageBytes > RUN_BYTES) break;
+      if (page - last > GAP_PAGES || (page - first + 1) * pageBytes > EXTENT_BYTES) break;
       last = page;
     }
     yield steps.slice(from, to);
@@ -152,7 +152,7 @@ function* runsOf(steps: Step[], pageBytes: number): Generator<readonly Step[]> {
 export class Walk {
   readonly #file: LmdbFile;
   readonly #pageBytes: number;
-  readonly #bytes = Buffer.allocUnsafeSlow(RUN_BYTES);
+  readonly #bytes = Buffer.allocUnsafeSlow(EXTENT_BYTES);
   readonly #shorts = new Uint16Array(this.#bytes.buffer);
   readonly #view = new DataView(this.#bytes.buffer);
   /** The remaining page budget. Pages of a corrupt file may form a cycle. */
@@ -182,16 +182,16 @@ export class Walk {
 
   *#below(steps: Step[], isOrdered: boolean): Generator<void, boolean> {
     if ((this.#left -= steps.length) < 0) return false;
-    for (const run of runsOf(steps, this.#pageBytes)) {
-      if (!this.#read(run)) return false;
-      for (const step of run) {
-        const at = this.#placeOf(step, run);
+    for (const extent of extentsOf(steps, this.#pageBytes)) {
+      if (!this.#read(extent)) return false;
+      for (const step of extent) {
+        const at = this.#placeOf(step, extent);
         if (!this.#isGood(step, at, isOrdered)) return false;
         if (this.#kindOf(step.page, at) === PAGE.branch) this.#descend(step, at);
       }
       yield;
       if (this.#longValues.length >= STEPS_MAX && !(yield* this.#long())) return false;
-      if (this.#next.length < STEPS_MAX && run.at(-1) !== steps.at(-1)) continue;
+      if (this.#next.length < STEPS_MAX && extent.at(-1) !== steps.at(-1)) continue;
       const next = this.#next;
       this.#next = [];
       if (next.length > 0 && !(yield* this.#below(next, isOrdered))) return false;
@@ -200,18 +200,19 @@ export class Walk {
   }
 
   *#long(): Generator<void, boolean> {
-    for (const run of runsOf(this.#longValues, this.#pageBytes)) {
-      if (!this.#read(run)) return false;
-      for (const step of run) if (this.#kindOf(step.page, this.#placeOf(step, run)) !== PAGE.longValue) return false;
+    for (const extent of extentsOf(this.#longValues, this.#pageBytes)) {
+      if (!this.#read(extent)) return false;
+      for (const step of extent)
+        if (this.#kindOf(step.page, this.#placeOf(step, extent)) !== PAGE.longValue) return false;
       yield;
     }
     this.#longValues = [];
     return true;
   }
 
-  /** Reads a run, from its first page to its last, into the start of `#bytes`. */
-  #read(run: readonly Step[]): boolean {
-    const [first, last] = [run[0], run.at(-1)] as [Step, Step];
+  /** Reads an extent of nearby LMDB pages, from its first page to its last, into the start of `#bytes`. */
+  #read(extent: readonly Step[]): boolean {
+    const [first, last] = [extent[0], extent.at(-1)] as [Step, Step];
     return this.#file.readInto(
       this.#bytes,
       first.page * this.#pageBytes,
@@ -219,8 +220,8 @@ export class Walk {
     );
   }
 
-  #placeOf({ page }: Step, run: readonly Step[]): number {
-    return (page - (run[0] as Step).page) * this.#pageBytes;
+  #placeOf({ page }: Step, extent: readonly Step[]): number {
+    return (page - (extent[0] as Step).page) * this.#pageBytes;
   }
 
   /** Returns the page's type, or 0 if its header has the wrong page number. */

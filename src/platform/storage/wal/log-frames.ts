@@ -2,50 +2,50 @@
  * The file format of the write-ahead log (WAL). The WAL is a sequence of *frames*. A frame holds one or more whole
  * commits, and is recovered completely or not at all. Its fields, with their sizes in bytes:
  *
- *     run  number  synced  length  checksum │ entries (packed-entries.ts)
+ *     series  number  synced  length  checksum │ entries (packed-entries.ts)
  *     8    8       8       4       4        │
  *
- * `run` is a random id that a series of frames shares. The series starts with a writer's first frame and ends when all
- * its frames are checkpointed (copied) into LMDB. After a crash, the next writer continues the same run. Files are
- * overwritten in place and may still hold frames of earlier runs, which readers ignore. `number` counts from 1 in each
- * run.
+ * `series` is a random id that a series of frames shares. The series starts with a writer's first frame and ends when
+ * all its frames are checkpointed (copied) into LMDB. After a crash, the next writer continues the same series. Files
+ * are overwritten in place and may still hold frames of earlier series, which readers ignore. `number` counts from 1 in
+ * each series.
  *
  * `synced` is the number of the last frame known to be on disk when this frame was written. It tells recovery why a
  * frame is missing. If a valid frame says that the missing one was synced, the disk has lost it. Otherwise the missing
  * frame is treated as never acknowledged.
  *
- * LMDB stores the checkpoint position (`CheckpointPosition`) in the same transactions as the entries. A checkpoint spans several
- * transactions, so the position has two frame numbers. LMDB holds the frames up to `has` completely, and may hold parts
- * of the later frames up to `begun`. To see only whole commits, a reader must read those partly copied frames from the
- * WAL.
+ * LMDB stores the checkpoint position (`CheckpointPosition`) in the same transactions as the entries. A checkpoint
+ * spans several transactions, so the position has two frame numbers. LMDB holds the frames up to `has` completely, and
+ * may hold parts of the later frames up to `begun`. To see only whole commits, a reader must read those partly copied
+ * frames from the WAL.
  */
 import { crc32 } from 'node:zlib';
 import { Reader, refuseUnless, Writer } from '../../../../crdts/encoding/bytes.ts';
 import { Pending } from './pending.ts';
 
 /** Eight random bytes, as a byte string. The chance that a stored value contains them is negligible. */
-export type Run = string;
+export type SeriesId = string;
 
 export interface CheckpointPosition {
-  readonly run: Run;
+  readonly series: SeriesId;
   /** LMDB contains this frame and all earlier ones. */
   readonly has: number;
   /** LMDB may contain some entries of the frames up to this one. */
   readonly begun: number;
 }
 
-const RUN_BYTES = 8;
+const SERIES_BYTES = 8;
 /** Offsets of the fields of a frame header. */
 const AT = { number: 8, synced: 16, length: 24, checksum: 28, entries: 32 } as const;
 export const HEAD_BYTES = AT.entries;
 
 /** Returns the frame header for these entries. */
 export function headOf(
-  { run, number, synced }: { readonly run: Run; readonly number: number; readonly synced: number },
+  { series, number, synced }: { readonly series: SeriesId; readonly number: number; readonly synced: number },
   entries: Uint8Array,
 ): Uint8Array {
   const head = Buffer.allocUnsafe(HEAD_BYTES);
-  head.write(run, 0, 'latin1');
+  head.write(series, 0, 'latin1');
   head.writeDoubleLE(number, AT.number);
   head.writeDoubleLE(synced, AT.synced);
   head.writeUInt32LE(entries.length, AT.length);
@@ -76,9 +76,11 @@ function frameAt(file: Buffer, from: number): Frame | null {
   };
 }
 
-/** Yields every valid frame of a run, at any offset. A corrupt frame may come before it, and older frames after it. */
-function* framesOf(file: Buffer, run: Run): Generator<Frame> {
-  const sought = Buffer.from(run, 'latin1');
+/**
+ * Yields every valid frame of a series, at any offset. A corrupt frame may come before it, and older frames after it.
+ */
+function* framesOf(file: Buffer, series: SeriesId): Generator<Frame> {
+  const sought = Buffer.from(series, 'latin1');
   for (let at = file.indexOf(sought); at >= 0; ) {
     const frame = frameAt(file, at);
     if (frame !== null) yield frame;
@@ -107,8 +109,8 @@ export interface Logged {
  * `files` holds the contents of the WAL files, in any order. Reading stops at the first missing frame, unless that
  * frame is known to have been synced.
  */
-export function readLogged({ run, has, begun }: CheckpointPosition, files: readonly Buffer[]): Logged {
-  const found = files.map((file) => [...framesOf(file, run)]);
+export function readLogged({ series, has, begun }: CheckpointPosition, files: readonly Buffer[]): Logged {
+  const found = files.map((file) => [...framesOf(file, series)]);
   const promised = found.flat().reduce((most, { synced }) => Math.max(most, synced), begun);
   const frames = found
     .flat()
@@ -130,10 +132,10 @@ export function readLogged({ run, has, begun }: CheckpointPosition, files: reado
 
 const POSITION_VERSION = 1;
 
-export function encodePosition({ run, has, begun }: CheckpointPosition): Uint8Array {
+export function encodePosition({ series, has, begun }: CheckpointPosition): Uint8Array {
   const writer = new Writer();
   writer.varint(POSITION_VERSION);
-  writer.byteString(run);
+  writer.byteString(series);
   writer.varint(has);
   writer.varint(begun);
   return writer.finish();
@@ -143,5 +145,5 @@ export function encodePosition({ run, has, begun }: CheckpointPosition): Uint8Ar
 export function decodePosition(bytes: Uint8Array): CheckpointPosition {
   const reader = new Reader(bytes);
   refuseUnless(reader.varint() === POSITION_VERSION, 'the version of the checkpoint position');
-  return { run: reader.byteString(RUN_BYTES), has: reader.varint(), begun: reader.varint() };
+  return { series: reader.byteString(SERIES_BYTES), has: reader.varint(), begun: reader.varint() };
 }

@@ -59,7 +59,7 @@ export async function takeOver(dir: string, tree: Tree, files: LogFiles): Promis
   // ⚑ old-builds: LMDB must carry this build's format version before this build writes a frame.
   const isFormatDue = !(await fits(tree.write([], note)));
   const turn = ends[0]?.number === last ? 0 : 1;
-  return { run: note.run, has: note.has, entries, last, turn, at: ends[turn]?.end ?? 0, isFormatDue };
+  return { series: note.series, has: note.has, entries, last, turn, at: ends[turn]?.end ?? 0, isFormatDue };
 }
 
 /** Resolves with false if a write to LMDB finds the disk full. The store must open all the same, to serve reads. */

@@ -13,22 +13,22 @@
  * written since the last sync may be incomplete.
  */
 import { randomBytes } from 'node:crypto';
-import { HEAD_BYTES, headOf, type CheckpointPosition, type Run } from './log-frames.ts';
+import { HEAD_BYTES, headOf, type CheckpointPosition, type SeriesId } from './log-frames.ts';
 import type { LogFiles, Turn } from './log-files.ts';
 
 /** The end position of a WAL that is completely on disk. */
 export interface LogEnd {
-  readonly run: Run;
+  readonly series: SeriesId;
   /** The number of the last frame. `turn` is its file, and `at` the offset at which it ends. */
   readonly last: number;
   readonly turn: Turn;
   readonly at: number;
 }
 
-const newRun = (): LogEnd => ({ run: randomBytes(8).toString('latin1'), last: 0, turn: 0, at: 0 });
+const newSeries = (): LogEnd => ({ series: randomBytes(8).toString('latin1'), last: 0, turn: 0, at: 0 });
 
 export class WriteLog {
-  readonly run: Run;
+  readonly series: SeriesId;
   readonly #files: LogFiles;
   readonly #isRelaxed: boolean;
   #turn: Turn;
@@ -40,8 +40,8 @@ export class WriteLog {
   #isInFlight = false;
   #synced: number;
 
-  constructor(files: LogFiles, isRelaxed: boolean, { run, last, turn, at }: LogEnd = newRun()) {
-    this.run = run;
+  constructor(files: LogFiles, isRelaxed: boolean, { series, last, turn, at }: LogEnd = newSeries()) {
+    this.series = series;
     this.#turn = turn;
     this.#at = at;
     this.#last = last;
@@ -61,7 +61,7 @@ export class WriteLog {
   }
 
   note(has: number, begun: number): CheckpointPosition {
-    return { run: this.run, has, begun };
+    return { series: this.series, has, begun };
   }
 
   /**
@@ -69,7 +69,7 @@ export class WriteLog {
    * may be in flight, and none may follow a failed one.
    */
   append(entries: Uint8Array): Promise<void> | undefined {
-    const frame = [headOf({ run: this.run, number: ++this.#last, synced: this.#synced }, entries), entries];
+    const frame = [headOf({ series: this.series, number: ++this.#last, synced: this.#synced }, entries), entries];
     this.#lastAt = this.#at;
     this.#at += HEAD_BYTES + entries.length;
     this.#isInFlight = true;

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { encodeUtf8 } from '../../../../crdts/encoding/bytes.ts';
 import { endOfPrefix, keyPrefix, typed } from '../../../../crdts/encoding/path.ts';
 import { keyOfNumber } from '../../../../crdts/records/records.ts';
-import { runsOf } from '../../../../src/api/store/space/undo-lineage.ts';
+import { rangesOf } from '../../../../src/api/store/space/undo-lineage.ts';
 import { hostOf } from '../../../../crdts/handles/host-owner.ts';
 import { generateKey, issueToken } from '../../../../src/index.ts';
 import { openProxied } from '../../../support/features/files.ts';
@@ -24,7 +24,7 @@ test.each(['stored', 'sent'])('an undo with a %s note is refused with the additi
   proxy.cut();
   const [addition, undo] = [first.counter('n').add(5), first.counter('n').add(-5)];
   const additions = [[typed(keyPrefix('n'), 'counter'), -5] as const];
-  const note = { runs: runsOf(undo), reverted: [runsOf(addition)], additions, resets: [] };
+  const note = { runs: rangesOf(undo), reverted: [rangesOf(addition)], additions, resets: [] };
   const { context } = hostOf(first);
   if (how === 'sent') await context?.notes.noteUndos([note]);
   else

@@ -6,7 +6,7 @@ import { type Edit, Engine, PATHS_END } from '../../../../crdts/engine/engine.ts
 import { MemoryStore } from '../../../../crdts/ordered/memory.ts';
 import type { StoredRecord } from '../../../../crdts/records/record.ts';
 import { editOf, editsOfInsert } from '../../../../crdts/rows/row-layout.ts';
-import { runAt } from '../../../../crdts/rows/run.ts';
+import { rowEditsAt } from '../../../../crdts/rows/row-edits.ts';
 import type { OrderedStore } from '../../../../crdts/ordered/store.ts';
 import { defaultTime } from '../../../../crdts/causality/timestamp.ts';
 import { setRegister } from '../../../../crdts/types/register.ts';
@@ -116,7 +116,7 @@ test('dropping or replacing an edit of a run ends the shortcut', () => {
     Edit,
   ];
   const variants = [[id, title], [id], [{ ...id }, title], [id, { ...title }]];
-  expect(variants.map((edits) => runAt(edits, 0) !== undefined)).toEqual([true, false, false, false]);
+  expect(variants.map((edits) => rowEditsAt(edits, 0) !== undefined)).toEqual([true, false, false, false]);
 });
 
 test('a batch that edits one record twice and more rows than stay decoded loses neither edit', async () => {

@@ -18,7 +18,7 @@ import {
   encodeState,
   REFUSAL_STATE,
   refusalsIn,
-  RUNS_MAX,
+  RANGES_MAX,
 } from '../../../../src/core/replica/outcomes/stored-refusals.ts';
 import { WITHHELD, WITHHELD_END } from '../../../../src/core/replica/outcomes/withholding.ts';
 import { encodeClock } from '../../../../src/core/sync/clocks/wire-clock.ts';
@@ -175,8 +175,8 @@ describe('a quorum', () => {
     const writes = [story.write(set('kept', 'good')), story.write(set('k', 'bad'))];
     story.meet(story.a);
     const [{ actor, n }] = story.write(set('later', 'good')) as [Dot];
-    const runs = Array.from({ length: RUNS_MAX }, (_, at) => ({ actor, from: n + 1 + 2 * at, to: n + 1 + 2 * at }));
-    story.leaf.store.put(REFUSAL_STATE, encodeState({ version: 9_000, bytes: 0, time: 0, runs }));
+    const ranges = Array.from({ length: RANGES_MAX }, (_, at) => ({ actor, from: n + 1 + 2 * at, to: n + 1 + 2 * at }));
+    story.leaf.store.put(REFUSAL_STATE, encodeState({ version: 9_000, bytes: 0, time: 0, ranges }));
     const ends = writes.map((dots) => story.ask(dots));
     story.meet(story.a);
     expect(ends.map((end) => end())).toEqual(['reached', 'forgotten']);

@@ -4,7 +4,7 @@ import { describe, expect, test } from 'vitest';
 import { Reader, Writer } from '../../../../crdts/encoding/bytes.ts';
 import { Clock, dotCountOf } from '../../../../crdts/causality/clock.ts';
 import type { Actor } from '../../../../crdts/causality/dot.ts';
-import { GONE_RUNS_MAX, packGone, readGone } from '../../../../src/core/sync/tombstones/removed-dots.ts';
+import { GONE_RANGES_MAX, packGone, readGone } from '../../../../src/core/sync/tombstones/removed-dots.ts';
 import { Random } from '../../../../src/testing/kit/random.ts';
 import { runs as runsOf } from '../../../support/effort.ts';
 
@@ -68,7 +68,7 @@ describe('the encoding of removed dots', () => {
   });
 
   test('is not produced if it is too large for one message', () => {
-    const count = GONE_RUNS_MAX + 1;
+    const count = GONE_RANGES_MAX + 1;
     const everySecond = clockOf([[A, Array.from({ length: count }, () => [1, 1] as const)]]);
     expect(packGone(clockOf([[A, [[0, 2 * count]]]]), everySecond)).toBeNull();
   });

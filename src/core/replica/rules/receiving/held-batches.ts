@@ -42,7 +42,7 @@ type WithEvent = RecordWithEvent & { event: Entry };
  * Successive defaults and restored values of one actor. `previous` and `next` are the actor's events before and after
  * them, which have the timestamps of their batches.
  */
-interface Run {
+interface ValueGroup {
   readonly previous: WithEvent | undefined;
   readonly values: WithEvent[];
   next: WithEvent | undefined;
@@ -56,37 +56,40 @@ export function assignBatchTimes(held: readonly RecordWithEvent[]): void {
   sorted.sort((a, b) => byDot(a.event, b.event));
   const restoredIds = sorted.filter(({ record, event }) => record.path.endsWith(ID_SUFFIX) && isRestored(event));
   const restoredRows = new Set(restoredIds.map(unitOfHeld));
-  for (const run of runsOf(sorted)) {
-    const undoTime = undoTimeOf(run, restoredRows);
-    for (const each of run.values) {
-      // A default keeps its rank when it is restored. Outside a restored row, it belongs to the insert before the run.
+  for (const group of groupsOf(sorted)) {
+    const undoTime = undoTimeOf(group, restoredRows);
+    for (const each of group.values) {
+      // A default keeps its rank when it is restored. Outside a restored row, it belongs to the insert before the
+      // group.
       const isOfUndo = isRestored(each.event) || restoredRows.has(unitOfHeld(each));
-      const time = (isOfUndo ? undoTime : undefined) ?? run.previous?.event.time ?? each.event.time;
+      const time = (isOfUndo ? undoTime : undefined) ?? group.previous?.event.time ?? each.event.time;
       each.event = { ...each.event, time };
     }
   }
 }
 
-function runsOf(sorted: readonly WithEvent[]): Run[] {
-  const runs: Run[] = [];
-  let run: Run | undefined;
+function groupsOf(sorted: readonly WithEvent[]): ValueGroup[] {
+  const groups: ValueGroup[] = [];
+  let group: ValueGroup | undefined;
   let last: WithEvent | undefined;
   for (const each of sorted) {
-    if (last?.event.actor !== each.event.actor) [run, last] = [undefined, undefined];
+    if (last?.event.actor !== each.event.actor) [group, last] = [undefined, undefined];
     if (isEntered(each.event)) {
-      if (run !== undefined) run.next = each;
-      run = undefined;
+      if (group !== undefined) group.next = each;
+      group = undefined;
     } else {
-      if (run === undefined) runs.push((run = { previous: last, values: [], next: undefined }));
-      run.values.push(each);
+      if (group === undefined) groups.push((group = { previous: last, values: [], next: undefined }));
+      group.values.push(each);
     }
     last = each;
   }
-  return runs;
+  return groups;
 }
 
-/** Returns the timestamp of the undo that has written the run, or undefined unless the run is beside a restored row. */
-function undoTimeOf({ previous, values, next }: Run, restoredRows: ReadonlySet<Path>): Timestamp | undefined {
+/**
+ * Returns the timestamp of the undo that has written the group, or undefined unless the group is beside a restored row.
+ */
+function undoTimeOf({ previous, values, next }: ValueGroup, restoredRows: ReadonlySet<Path>): Timestamp | undefined {
   const isInRestoredRow = (each: WithEvent | undefined): boolean =>
     each !== undefined && restoredRows.has(unitOfHeld(each));
   if (!values.some(isInRestoredRow) && !isInRestoredRow(next)) return undefined;
