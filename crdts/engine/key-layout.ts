@@ -52,7 +52,7 @@ export const isRecordKey = (key: Key): boolean => key[0] === 'r';
 /** Whether the key has some dots of a large counter. */
 export const isCounterKey = (key: Key): boolean => key[0] === 'n';
 
-/** Whether the key has the note of a large removal (src/core/replica/data/pending-removals.ts). */
+/** Whether the key holds a pending removal (src/core/replica/data/pending-removals.ts). */
 export const isRemovalKey = (key: Key): boolean => key[0] === 'p';
 
 export const pathOfRecordKey = (key: Key): Path => key.slice(KIND_BYTES);

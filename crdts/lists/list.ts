@@ -332,7 +332,7 @@ export class ListHandle<W, T extends Storable<T>, Item extends ItemLike<T>> {
   #keepMoves(moved: readonly string[], deleted: ReadonlySet<string>): Edit[] {
     if (moved.length === 0) return [];
     const edits = moved.slice(DELETED_MOVES_MAX).flatMap((id) => this.#removeMove(id));
-    const note = (name: string, value: Value): number =>
+    const put = (name: string, value: Value): number =>
       edits.push(setRegister(registerIn(this.#order.to, name), value, 0));
     const [next] = this.#order.movesOf(RING);
     let ringIndex = typeof next === 'number' ? next >>> 0 : 0;
@@ -342,9 +342,9 @@ export class ListHandle<W, T extends Storable<T>, Item extends ItemLike<T>> {
       for (const old of this.#order.movesOf(name))
         if (typeof old === 'string' && isPosition(old) && !deleted.has(old) && !this.#order.has(old))
           edits.push(...this.#removeMove(old));
-      note(name, id);
+      put(name, id);
     }
-    note(RING, ringIndex);
+    put(RING, ringIndex);
     return edits;
   }
 

@@ -244,7 +244,7 @@ export const isCutOff = (status: Status): boolean =>
   status.sync === 'cut off' &&
   networkProblemsOf(status, { quote: String, timeText: String }).some(({ state }) => state === 'bad');
 
-/** Returns a note on the members that raise no alarm although nobody has seen them stop. Null if there are none. */
+/** Returns a remark on the members that raise no alarm although nobody has seen them stop. Null if there are none. */
 export function unseenStopsOf(status: Status, wording: Wording): Found | null {
   const off = othersOf(status.members).filter(
     (member) => contactOf(status, member) === 'off' && member.peer?.seenAs !== 'stopped',

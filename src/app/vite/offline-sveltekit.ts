@@ -109,9 +109,9 @@ async function addWorker(builder: Builder, appDir: string, pagesFrom: PagesFrom,
 /** SvelteKit renders the page in a thread whose errors it does not listen for, so one would end the process. */
 async function writeFallback(builder: Builder, file: string): Promise<void> {
   const errors: unknown[] = [];
-  const note = (error: unknown): void => void errors.push(error);
-  process.on('uncaughtException', note);
-  await builder.generateFallback(file).catch(note);
-  process.off('uncaughtException', note);
+  const onError = (error: unknown): void => void errors.push(error);
+  process.on('uncaughtException', onError);
+  await builder.generateFallback(file).catch(onError);
+  process.off('uncaughtException', onError);
   if (errors.length > 0) throw errors[0];
 }

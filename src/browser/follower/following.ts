@@ -57,8 +57,8 @@ interface Pending extends OverlaidWrite {
   readonly write: Write;
   /** Gives the leader's answer to `write`. Called once, after the write has left `#pending`. */
   readonly onAnswer: (answer: Done) => void;
-  /** Called if the leader has stored the forwarded write's undo note. */
-  onNoteStored?: () => void;
+  /** Called if the leader has stored the forwarded write's undo lineage. */
+  onLineageStored?: () => void;
 }
 
 export class Following implements WritingHost, Successor {
@@ -90,7 +90,7 @@ export class Following implements WritingHost, Successor {
   /** The size of the paths and values in `#pending`. Above `PENDING_BYTES_MAX`, new writes throw `Overloaded`. */
   #pendingBytes = 0;
   /**
-   * The number under which each `Write` was forwarded. An undo note names writes, and the leader knows only their
+   * The number under which each `Write` was forwarded. An undo lineage names writes, and the leader knows only their
    * numbers.
    */
   readonly #writeNumbers = new WeakMap<Write, number>();
@@ -324,16 +324,16 @@ export class Following implements WritingHost, Successor {
 
   /**
    * Adds the lineage of an undo to the undo's forwarded write, which is still in the outbox. `stored` is called if the
-   * leader stores the note. Does nothing if the write is not pending here, as for a write that this tab makes as
+   * leader stores the lineage. Does nothing if the write is not pending here, as for a write that this tab makes as
    * leader.
    */
-  attachUndoNote(note: UndoLineage<Write>, stored: () => void): void {
+  attachUndoLineage(lineage: UndoLineage<Write>, stored: () => void): void {
     const pendingOf = (write: Write): Pending | undefined => this.#pending.get(this.#writeNumbers.get(write) ?? 0);
-    const pending = pendingOf(note.runs);
+    const pending = pendingOf(lineage.runs);
     if (pending === undefined) return;
-    // A pending write may have no dots yet, so the note names it by its number.
-    pending.forwarded.note = renamed(note, (write) => pendingOf(write)?.forwarded.number ?? rangesOf(write));
-    pending.onNoteStored = stored;
+    // A pending write may have no dots yet, so the lineage names it by its number.
+    pending.forwarded.note = renamed(lineage, (write) => pendingOf(write)?.forwarded.number ?? rangesOf(write));
+    pending.onLineageStored = stored;
   }
 
   /** Sends the writes of this event loop turn without waiting for the turn to end. */
@@ -430,7 +430,7 @@ export class Following implements WritingHost, Successor {
     if (pending === undefined) return;
     this.#pending.delete(answer.number);
     this.#overlay.discard();
-    if ('dots' in answer && answer.isNoted === true) pending.onNoteStored?.();
+    if ('dots' in answer && answer.isNoted === true) pending.onLineageStored?.();
     pending.onAnswer(answer);
     this.#reportIfWithdrawn(pending, 'error' in answer);
     this.#wakeFlushWaitersIfIdle();

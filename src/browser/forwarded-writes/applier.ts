@@ -79,7 +79,7 @@ interface Written {
 
 /** What has become of a forwarded write in `#apply`. The file's header explains the three types. */
 type Outcome =
-  /** `isNoted` is true if the forwarded write has an undo note, and the store has taken that note too. */
+  /** `isNoted` is true if the forwarded write has an undo lineage, and the store has taken that lineage too. */
   | ({ readonly type: 'written'; readonly isNoted: boolean } & Written)
   /**
    * The result of a rejected forwarded write has an `error`. So has that of a repeated one, if it was rejected or the
@@ -198,7 +198,7 @@ export class ForwardedWriteApplier {
 
   /** Throws, and records nothing, if the store cannot write now. */
   #apply(tab: string, forwarded: ForwardedWrite): Outcome {
-    const { number, note } = forwarded;
+    const { number, note: lineage } = forwarded;
     const results = this.#loadResults(tab);
     const earlierResult = results.of(number);
     if (earlierResult !== undefined) return { type: 'repeated', result: earlierResult };
@@ -215,8 +215,8 @@ export class ForwardedWriteApplier {
       return { type: 'rejected', result };
     }
     this.#record(tab, forwarded, results, { ...written.result, earlier: earlierOf(written.writes) });
-    if (note === undefined) return { type: 'written', ...written, isNoted: false };
-    const isNoted = this.#storeUndoNote(note, results);
+    if (lineage === undefined) return { type: 'written', ...written, isNoted: false };
+    const isNoted = this.#storeUndoLineage(lineage, results);
     return { type: 'written', ...written, isNoted };
   }
 
@@ -239,18 +239,19 @@ export class ForwardedWriteApplier {
   }
 
   /**
-   * Stores the note of an undo before the undo's write can be uploaded. The tab has named its unanswered writes by their
-   * numbers, and the stored note needs their dots. Returns false, and stores nothing, if the dots of one are unknown.
+   * Stores the lineage of an undo before the undo's write can be uploaded. The tab has named its unanswered writes by
+   * their numbers, and the stored lineage needs their dots. Returns false, and stores nothing, if the dots of one are
+   * unknown.
    */
-  #storeUndoNote(note: NonNullable<ForwardedWrite['note']>, results: ForwardedWriteResults): boolean {
+  #storeUndoLineage(lineage: NonNullable<ForwardedWrite['note']>, results: ForwardedWriteResults): boolean {
     let areDotsKnown = true;
-    const withDots = renamed(note, (write) => {
+    const withDots = renamed(lineage, (write) => {
       const ranges = typeof write === 'number' ? results.of(write)?.runs : write;
       if (ranges === undefined) areDotsKnown = false;
       return ranges ?? [];
     });
     if (!areDotsKnown) return false;
-    // Storing the note fails only if the store fails, and the undo's write then reports that.
+    // Storing the lineage fails only if the store fails, and the undo's write then reports that.
     this.#host.context.notes.noteUndos([withDots]).catch(() => {});
     return true;
   }

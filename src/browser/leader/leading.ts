@@ -412,7 +412,7 @@ function answersOf(
     forget: (key: string, instead?: Uint8Array) => host.context?.notes.forget(key, instead),
     changeRefusals: (removed: readonly string[], added: readonly StoredRefusal[]) =>
       host.context?.notes.changeRefusals(removed, added),
-    noteUndos: (notes: readonly UndoLineage[]) => host.context?.notes.noteUndos(notes),
+    noteUndos: (lineages: readonly UndoLineage[]) => host.context?.notes.noteUndos(lineages),
     fetchShares: host.stocks.fetch.bind(host.stocks),
     sharesUsed: host.stocks.done.bind(host.stocks),
     reserve: host.stocks.reserve.bind(host.stocks),

@@ -69,10 +69,10 @@ export class LeaderCalls {
       forget: (...values) => limit(this.onLeader(() => here().forget(...values), 'forget', {}, ...values)),
       changeRefusals: (...values) =>
         limit(this.onLeader(() => here().changeRefusals(...values), 'changeRefusals', {}, ...values)),
-      noteUndos: (notes) => this.onLeader(() => here().noteUndos(notes), 'noteUndos', {}, notes),
+      noteUndos: (lineages) => this.onLeader(() => here().noteUndos(lineages), 'noteUndos', {}, lineages),
       unsentDots: () => this.#parts.location().here?.host.context.notes.unsentDots?.(),
       pendingWriteOf: (dot) => this.#parts.following().pendingWriteOf(dot),
-      sendUndoNote: (note, stored) => this.#parts.following().attachUndoNote(note, stored),
+      sendUndoNote: (lineage, stored) => this.#parts.following().attachUndoLineage(lineage, stored),
     };
   }
 

@@ -48,7 +48,10 @@ export interface ForwardedWrite {
   readonly shown?: Shown | undefined;
   /** The number of the tab's first forwarded write that `shown` does not include. */
   readonly since?: number;
-  /** For an undo or redo. It names this tab's unanswered writes by their numbers. Earlier versions ignore it. */
+  /**
+   * The lineage of an undo or redo (undo-lineage.ts). It names this tab's unanswered writes by their numbers. Earlier
+   * versions ignore it.
+   */
   note?: UndoLineage<WriteRanges | number>;
 }
 
@@ -75,6 +78,7 @@ export type Done = { readonly number: number } & (
   | {
       readonly dots: readonly Dot[];
       readonly acknowledged: readonly string[];
+      /** The leader has stored the lineage in the write's `note`. */
       readonly isNoted?: boolean;
       readonly earlier?: Earlier | undefined;
     }

@@ -21,14 +21,14 @@ export function Copyable({ label, text }: { readonly label: string; readonly tex
     }
     setResult({ text, isCopied });
   };
-  const note =
+  const caption =
     result?.text === text && (result.isCopied ? 'Copied.' : 'The browser refused to copy. Copy the selected text.');
   return html`<div>
     <div class="row">
       <input class="grow mono" readonly aria-label=${label} value=${text} ref=${field} />
       <button type="button" ref=${button} onClick=${copy}>Copy</button>
     </div>
-    <p class="muted small" role="status">${note}</p>
+    <p class="muted small" role="status">${caption}</p>
   </div>`;
 }
 

@@ -68,7 +68,7 @@ function Charts(): VNode {
   const freeBytes = points.findLast((point) => point.freeBytes !== null)?.freeBytes;
   const card = (
     title: string,
-    note: string,
+    caption: string,
     format: (value: number) => string,
     fields: Readonly<Record<string, keyof Point>>,
     empty: string,
@@ -79,7 +79,7 @@ function Charts(): VNode {
     }));
     const hasData = series.some(({ values }) => values.some((value) => value !== null));
     return html`<section class="card health-chart" aria-label=${title}>
-      <header><h2>${title}</h2><span class="muted small">${note}</span></header>
+      <header><h2>${title}</h2><span class="muted small">${caption}</span></header>
       ${
         hasData && points.length > 1
           ? html`<${Chart} label=${`${title} over time`} times=${times} series=${series} format=${format} />`

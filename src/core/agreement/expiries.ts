@@ -1,12 +1,13 @@
 /**
  * Ends leases, claims and delays in the leader's steps.
  *
- * A leader times every row that it writes on its monotonic clock. A new leader restarts the timers of leases and claims,
- * because their holders rely on the full duration. A delay must outlast any number of elections, so its row also notes
- * the wall time at which it is due (job-annotations.ts). A new leader ends such an *inherited* delay when both hold:
+ * A leader times every row that it writes on its monotonic clock. A new leader restarts the timers of leases and
+ * claims, because their holders rely on the full duration. A delay must outlast any number of elections, so its row is
+ * also annotated with the wall time at which it is due (job-annotations.ts). A new leader ends such an *inherited*
+ * delay when both hold:
  *
  *   - The time that was left at the election has passed on its monotonic clock. A later jump cannot shorten it.
- *   - The earliest plausible wall time has reached the note (wall-clocks.ts).
+ *   - The earliest plausible wall time has reached the annotated time (wall-clocks.ts).
  *
  * Whatever the wall clocks say, it ends one full delay after the election at the latest.
  */
@@ -18,9 +19,9 @@ import type { Timer } from './timers.ts';
 
 /** The most rows that expire in one step. */
 const EXPIRIES_MAX = 1024;
-/** The most notes that one step rewrites. Their rows have at most 512 KiB of values. */
+/** The most annotations that one step rewrites. Their rows have at most 512 KiB of values. */
 const REWRITES_MAX = 32;
-/** When the wall time has moved this far against the monotonic clock, the leader rewrites its notes. */
+/** When the wall time has moved this far against the monotonic clock, the leader rewrites its annotations. */
 const SHIFT_MS_MAX = 2000;
 /** How often a delay is checked again while the wall clocks disagree about its end. */
 const RECHECK_MS = 5000;
@@ -28,9 +29,9 @@ const RECHECK_MS = 5000;
 export class Expiries {
   readonly #member: Member;
   readonly #timers = new Timers();
-  /** The delays whose note is missing or wrong. */
-  #unnoted: Timer[] = [];
-  /** The wall time minus the monotonic time on which this leader's notes rest. */
+  /** The delays whose annotation is missing or wrong. */
+  #unannotated: Timer[] = [];
+  /** The wall time minus the monotonic time on which this leader's annotations rest. */
   #offsetMs: number;
 
   constructor(member: Member) {
@@ -39,7 +40,7 @@ export class Expiries {
   }
 
   get dueMs(): number {
-    return this.#unnoted.length > 0 ? this.#member.nowMs : this.#timers.dueMs;
+    return this.#unannotated.length > 0 ? this.#member.nowMs : this.#timers.dueMs;
   }
 
   /** Starts the timers of the rows that a new leader finds. */
@@ -50,9 +51,10 @@ export class Expiries {
       const timer = this.#timers.set(row, row, nowMs)!;
       if (!isLongDelay(timer)) continue;
       const leftMs = (dueWallMsOf(timer.row) ?? Infinity) - latestMs;
-      // A note cannot be further away than its delay. But a member without peers may have the wrong clock itself.
+      // An annotated time cannot be further away than its delay. But a member without peers may have the wrong clock
+      // itself.
       if (leftMs > timer.row.ttlMs + SHIFT_MS_MAX && (wallClocks.hasPeers || leftMs === Infinity)) {
-        this.#unnoted.push(timer);
+        this.#unannotated.push(timer);
       } else {
         this.#timers.setInherited(row, Math.min(nowMs + leftMs, timer.dueMs), timer.dueMs);
       }
@@ -64,7 +66,7 @@ export class Expiries {
     const offsetMs = this.#member.wallClocks.at(0).latestMs;
     if (Math.abs(offsetMs - this.#offsetMs) <= SHIFT_MS_MAX) return;
     this.#offsetMs = offsetMs;
-    this.#unnoted = this.#timers.all().filter((timer) => timer.limitMs === null && isLongDelay(timer));
+    this.#unannotated = this.#timers.all().filter((timer) => timer.limitMs === null && isLongDelay(timer));
   }
 
   /** Makes the changes that are due, in the step that has just begun. */
@@ -81,7 +83,7 @@ export class Expiries {
       else
         this.#timers.setInherited(row, Math.min(nowMs + Math.min(Math.ceil(leftMs), RECHECK_MS), limitMs!), limitMs!);
     }
-    for (const { row, dueMs } of this.#unnoted.splice(-REWRITES_MAX)) {
+    for (const { row, dueMs } of this.#unannotated.splice(-REWRITES_MAX)) {
       if (dueMs > nowMs) voter.table.redelay(row, Math.ceil(dueMs - nowMs));
     }
   }

@@ -5,9 +5,10 @@
  *     Tk<token id>   [the ids of its keys, the id of the key with which its holder has last been seen, or '']
  *     Tx<key id>     exists if the key has ended
  *
- * Invariant: in doubt, a token has not ended. Concurrent notes add up, and a token without a note never counts as ended.
- * A member that was restored with a later key, or has joined during a rotation, cannot tell. It reports that it lacks the key.
- * The records lie among those of the token list (tokens.ts), where earlier releases skip them as malformed.
+ * Invariant: in doubt, a token has not ended. Concurrent versions of a record add up, and a token without a record
+ * never counts as ended. A member that was restored with a later key, or has joined during a rotation, cannot tell. It
+ * reports that it lacks the key. The records lie among those of the token list (tokens.ts), where earlier releases skip
+ * them as malformed.
  */
 import type { Edit, Engine } from '../../../crdts/engine/engine.ts';
 import { endOfPrefix, type Path, SYSTEM } from '../../../crdts/encoding/path.ts';
@@ -18,26 +19,26 @@ const ENDED_KEYS: Path = `${SYSTEM}Tx`;
 
 /** Skips what is malformed, which is possible because it came from a peer. */
 export function keysOfToken(engine: Engine, id: string): { readonly keys: string[]; readonly seen: unknown[] } {
-  const notes = engine
+  const versions = engine
     .read(TOKEN_KEYS + id)
     .entries.flatMap(({ kind, body }): unknown[] => (kind === 'live' ? [decodeValue(body)] : []))
-    .filter((note) => Array.isArray(note));
-  const keys = notes.flatMap(([each]): unknown[] => (Array.isArray(each) ? each : []));
+    .filter((version) => Array.isArray(version));
+  const keys = versions.flatMap(([each]): unknown[] => (Array.isArray(each) ? each : []));
   return {
     keys: [...new Set(keys)].filter((key): key is string => typeof key === 'string' && /^[0-9a-f]{16}$/.test(key)),
-    seen: notes.map(([, key]): unknown => key),
+    seen: versions.map(([, key]): unknown => key),
   };
 }
 
-export const isKeyNote = (path: Path): boolean => path.startsWith(TOKEN_KEYS) || path.startsWith(ENDED_KEYS);
+export const isTokenKeyRecord = (path: Path): boolean => path.startsWith(TOKEN_KEYS) || path.startsWith(ENDED_KEYS);
 
 /** The ids of the keys with which listed tokens were made, and of those that have ended. */
-export interface NotedKeys {
+export interface RecordedKeys {
   readonly used: readonly string[];
   readonly ended: readonly string[];
 }
 
-export function notedKeys(engine: Engine): NotedKeys {
+export function recordedKeys(engine: Engine): RecordedKeys {
   const namesUnder = (prefix: Path): string[] =>
     Array.from(engine.records(prefix, endOfPrefix(prefix)), ([path]) => path.slice(prefix.length));
   return {
@@ -55,13 +56,19 @@ export function hasTokenEnded(engine: Engine, id: string, held: readonly string[
   return keys.length > 0 && keys.every((key) => !held.includes(key) && hasKeyEnded(engine, key));
 }
 
-/** Whether the token has a note, and that names none of the keys that this member accepts. It needs no record of their end. */
+/**
+ * Whether the token has a record, and that names none of the keys that this member accepts. Their end need not be
+ * recorded.
+ */
 export function lacksKeyOf(engine: Engine, id: string, held: readonly string[]): boolean {
   const { keys } = keysOfToken(engine, id);
   return held.length > 0 && keys.length > 0 && !keys.some((key) => held.includes(key));
 }
 
-/** Adds keys to a token's note. `isSeen`: its holder has proved the first. Returns no edit if the note says so already. */
+/**
+ * Adds keys to a token's record. `isSeen`: its holder has proved the first. Returns no edit if the record says so
+ * already.
+ */
 export function addTokenKeys(engine: Engine, id: string, added: readonly string[], isSeen: boolean): Edit[] {
   const { keys, seen } = keysOfToken(engine, id);
   if (added.every((key) => keys.includes(key)) && (!isSeen || seen.includes(added[0]))) return [];

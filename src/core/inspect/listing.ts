@@ -257,12 +257,12 @@ export function* listThings(subject: Subject, options: ListOptions): Turns<Thing
   const level = levelOf(options);
   const whole = level === '' ? keysPrefix(prefix) : level;
   const corrupt = new Set<Path>();
-  const note = (path: Path): void => void corrupt.add(path.slice(0, endOfName(path, level.length) + 1));
+  const onCorrupt = (path: Path): void => void corrupt.add(path.slice(0, endOfName(path, level.length) + 1));
   const cursor = new Cursor(
     subject,
     ...rangeOf(whole, after === undefined ? after : fieldPrefix(level, after), reverse),
     reverse,
-    note,
+    onCorrupt,
   );
   const items: ListedThing[] = [];
   let last: string | null = null;
@@ -280,9 +280,9 @@ export function* listThings(subject: Subject, options: ListOptions): Turns<Thing
     const place = cursor.path.slice(0, endOfName(cursor.path, level.length));
     const name = nameAt(place, level.length);
     // Types and elements stay in ascending order even if names are reversed.
-    const inside = reverse ? new Cursor(subject, place, endOfPrefix(place), false, note) : cursor;
+    const inside = reverse ? new Cursor(subject, place, endOfPrefix(place), false, onCorrupt) : cursor;
     for (const thing of yield* thingsAt(inside, place, nowMs, roomFor)) {
-      const size = hasSizes ? sizeOf(engine, typed(place, thing.type), note) : undefined;
+      const size = hasSizes ? sizeOf(engine, typed(place, thing.type), onCorrupt) : undefined;
       records += size?.records ?? 0;
       items.push({ name, ...thing, ...size });
       if (hasSizes) yield;

@@ -361,7 +361,7 @@ export class Components extends Inputs {
     journal: this.roleHooks.journal,
     lostDeletes: this.roleHooks.lostDeletes,
     ownEvents: this.ownEvents,
-    removalNotes: this.removals.notes,
+    pendingRemovals: this.removals.notes,
     requests: this.requests,
     liveness: this.liveness,
     wallClock: this.roleHooks.wallClock,

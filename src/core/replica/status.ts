@@ -41,7 +41,7 @@ export interface StatusParts {
   readonly journal: Journal | null;
   readonly lostDeletes: LostDeletes | undefined;
   readonly ownEvents: OwnEvents;
-  readonly removalNotes: PendingRemovals;
+  readonly pendingRemovals: PendingRemovals;
   readonly requests: Requests;
   readonly liveness: Liveness;
   readonly wallClock: WallClock | null;
@@ -187,11 +187,11 @@ export class Status {
   /** The current state, for the queries in src/core/inspect. */
   subject(now: Now): Subject {
     const { engine, identity } = this.#core;
-    const { tombstones, hash, journal, lostDeletes, removalNotes, liveness, horizon } = this.#parts;
+    const { tombstones, hash, journal, lostDeletes, pendingRemovals, liveness, horizon } = this.#parts;
     // Computed once, because queries cover many dots.
     let links: readonly LinkStatus[] | undefined;
     let others: readonly Other[] | undefined;
-    const shown = new ShownRecords(engine, removalNotes, () => now.wallMs);
+    const shown = new ShownRecords(engine, pendingRemovals, () => now.wallMs);
     return {
       engine,
       seen: (path, entries) => shown.seen(path, entries),

@@ -17,7 +17,7 @@ import type { SentRecord } from '../../../crdts/records/record.ts';
 import type { MemberEntry } from '../../core/cluster/membership.ts';
 import { NODES, recordOf, REMOVALS } from '../../core/cluster/node-record.ts';
 import { NodeTable } from '../../core/cluster/node-table.ts';
-import { isKeyNote, type NotedKeys, notedKeys } from '../../core/cluster/token-keys.ts';
+import { isTokenKeyRecord, type RecordedKeys, recordedKeys } from '../../core/cluster/token-keys.ts';
 import { type BackupHeader, type BackupPiece, readBackup, SCHEDULED_NAME } from './format.ts';
 import { chunksOf, headerIn, unreadable } from './reading.ts';
 
@@ -29,7 +29,7 @@ export interface Chain {
   readonly header: BackupHeader;
   /** All members that it knows, also former ones. */
   readonly members: readonly MemberEntry[];
-  readonly keys: NotedKeys;
+  readonly keys: RecordedKeys;
   /** False if it has no keys of users, no spaces and no agreement, and knows no other member. */
   readonly hasData: boolean;
 }
@@ -209,7 +209,7 @@ class Verifier {
       bytes: files.reduce((sum, { bytes }) => sum + bytes, 0),
       header: await headerIn((files.at(-1) as Listed).path),
       members,
-      keys: notedKeys(engine),
+      keys: recordedKeys(engine),
       hasData: members.length > 1 || files.some(({ path }) => this.#withData.has(path)),
     };
   }
@@ -259,7 +259,7 @@ const knows = (a: Chain, b: Chain): boolean => a.members.some(({ node }) => node
 const isOfMembersOrKeys = (record: SentRecord): boolean =>
   record.path.startsWith(NODES)
     ? recordOf('', record)?.entry.role === 'member'
-    : record.path.startsWith(REMOVALS) || isKeyNote(record.path);
+    : record.path.startsWith(REMOVALS) || isTokenKeyRecord(record.path);
 
 /** A store has no cluster id until it first meets a peer. */
 function refuseOtherCluster(newest: Chain, other: Chain): void {

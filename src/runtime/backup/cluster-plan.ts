@@ -124,8 +124,9 @@ function checkKey(chain: Chain, key: ClusterKey | undefined): boolean {
 }
 
 /**
- * Returns the ids of the cluster's keys as far as they are known, or undefined if any key may be right, or none. A backup of
- * an earlier release has no ids in its header. Its notes on tokens tell, or the cluster id, which derives from the first key.
+ * Returns the ids of the cluster's keys as far as they are known, or undefined if any key may be right, or none. A
+ * backup of an earlier release has no ids in its header. Its records of the tokens' keys tell, or the cluster id, which
+ * derives from the first key.
  */
 function keyIdsOf({ header, keys, members }: Chain, key: ClusterKey | undefined): readonly string[] | undefined {
   if (header.keys !== undefined && header.keys.length > 0) return header.keys;

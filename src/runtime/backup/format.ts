@@ -46,7 +46,7 @@ export interface BackupClocks {
   readonly floors: Clock;
   /** The latest bases of the clock (src/core/sync/clocks/clock-bases.ts), in base64url. Absent if there are none. */
   readonly bases?: string | undefined;
-  /** The stored notes of removals in progress, in base64url, oldest first. Absent if there are none. */
+  /** The stored pending removals, in base64url, oldest first. Absent if there are none. */
   readonly removals?: readonly string[] | undefined;
 }
 

@@ -60,7 +60,7 @@ function* mergeRecords(refill: Refill, other: Engine): Generator<void> {
   refill.finish({
     ...clocks,
     bases: own.bases === undefined ? bases : undefined,
-    removals: removals.filter((note) => own.removals?.includes(note) !== true),
+    removals: removals.filter((removal) => own.removals?.includes(removal) !== true),
   });
 }
 

@@ -137,8 +137,8 @@ function headerOf(store: OrderedStore, engine: Engine, since: BackupSince | null
 }
 
 export function clocksOf(engine: Engine): BackupClocks {
-  const removals = new PendingRemovals(engine).all.map((note) =>
-    Buffer.from(encodeRemoval(note)).toString('base64url'),
+  const removals = new PendingRemovals(engine).all.map((removal) =>
+    Buffer.from(encodeRemoval(removal)).toString('base64url'),
   );
   const bases = packBases(new ClockBases(engine).recent(() => true));
   return {

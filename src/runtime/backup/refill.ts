@@ -82,8 +82,8 @@ export class Refill {
     const adopted = new ClockBases(engine);
     adopted.adopt(Buffer.from(bases, 'base64url'), new Clock());
     adopted.save();
-    const notes = new PendingRemovals(engine);
-    for (const note of removals) notes.add(decodeRemoval(Buffer.from(note, 'base64url')));
+    const pending = new PendingRemovals(engine);
+    for (const removal of removals) pending.add(decodeRemoval(Buffer.from(removal, 'base64url')));
     // ⚑ backup-true: store the original fingerprint, not one computed from these records. If an incremental backup
     // holds a corrupt value, verify and the consistency guard then detect it in the restored store too.
     engine.store.put(FINGERPRINT_KEY, unhex(this.fingerprint));

@@ -143,7 +143,7 @@ export class KeyRotation {
     return { key: this.#keyring.current.id, isChanged };
   }
 
-  /** See `Keyring.exchange`. Resolves once the token's note is on disk. */
+  /** See `Keyring.exchange`. Resolves once the record of the token's keys is on disk. */
   async exchange(claims: TokenClaims): Promise<Token | undefined> {
     const token = this.#keyring.exchange(claims);
     await this.#node.flush();

@@ -2,7 +2,7 @@
  * Which tokens a member has seen with an old key and with the new one, from the switch until the old key is retired. The
  * operator thereby learns whom retiring would lock out.
  *
- * It is kept in memory. Only that a listed token was seen with the new key outlasts a restart (token-notes.ts).
+ * It is kept in memory. Only that a listed token was seen with the new key outlasts a restart (token-key-records.ts).
  */
 import type { Revocable } from '../../core/cluster/revocations.ts';
 import type { ListedToken } from '../../core/cluster/tokens.ts';

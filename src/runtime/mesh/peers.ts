@@ -25,7 +25,7 @@ import { SealListener, type SealSelf, sealAsDialer, sealedDial, unsealed } from 
 import type { dialWebSocket } from '../../platform/transport/ws.ts';
 import type { Keyring } from '../keys/keyring.ts';
 import { KeyRotation } from '../keys/rotation.ts';
-import { keepTokenNotes } from '../keys/token-notes.ts';
+import { keepTokenKeyRecords } from '../keys/token-key-records.ts';
 import type { Lanes } from './lanes.ts';
 import { Arrivals } from './arrivals.ts';
 import { LATE_DIAL_MS } from './dialler.ts';
@@ -119,7 +119,7 @@ export class Peers implements Network {
             refused: (error) => logger.warn({ code: error.code, ...error.facts }, error.message),
           });
     this.keys = keyring === null ? undefined : { keyring, rotation: new KeyRotation(keyring, node, config.name, dial) };
-    if (keyring !== null) keepTokenNotes(keyring, node, logger);
+    if (keyring !== null) keepTokenKeyRecords(keyring, node, logger);
     keyring?.onChange((isReplaced) => this.#keysChanged(keyring, isReplaced));
     this.#keepCluster();
   }

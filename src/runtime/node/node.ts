@@ -204,7 +204,7 @@ export class Node extends ReplicaView {
     this.meter.writes++;
     const removing = this.#removals.of(removal, this.quorum.replicate);
     removing.write.limit ??= this.#storage.room?.limit;
-    // Commit the removal's note like any other write.
+    // Commit the pending removal like any other write.
     this.#commits.begin();
     this.#commits.schedule();
     this.#run(() => {});

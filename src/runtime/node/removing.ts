@@ -59,8 +59,8 @@ export class RemovalWaiters {
   }
 
   /**
-   * Settles unfinished removals, which resume at the next start. Their notes are durable with `commit`, so readers
-   * already see them as done.
+   * Settles unfinished removals, which resume at the next start. They are stored as pending removals, which are durable
+   * with `commit`, so readers already see them as done.
    */
   postpone(commit: Commit, closed: HearsayError): void {
     for (const { write, reject } of this.#waiters.values()) {

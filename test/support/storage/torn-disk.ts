@@ -16,7 +16,7 @@ const NO_SPACE = Object.assign(new Error('no space left on device'), { code: 'EN
 
 interface State {
   readonly entries: ReadonlyMap<Key, Uint8Array>;
-  readonly note: CheckpointPosition | null;
+  readonly checkpointPosition: CheckpointPosition | null;
 }
 
 /** The state that survives the end of a run. */
@@ -27,7 +27,7 @@ export interface Platter {
   readonly tree: State;
 }
 
-export const EMPTY: Platter = { files: null, tree: { entries: new Map(), note: null } };
+export const EMPTY: Platter = { files: null, tree: { entries: new Map(), checkpointPosition: null } };
 
 /** How a run ends: a power loss, a killed process on a running system, or a failed call in a running process. */
 export type End = 'power cut' | 'kill' | 'failure';
@@ -108,14 +108,14 @@ export class TornDisk {
     whenCorrupt: () => {},
     get: (key) => this.#tree.entries.get(key),
     range: (start, end, options) => storeOf(this.#tree).range(start, end, options),
-    write: async (entries, note) => {
+    write: async (entries, position) => {
       this.#call();
       if (this.isFull()) throw storageFull('/data', NO_SPACE);
       const list: readonly Entry[] = [...entries];
       let isDone = false;
       this.#transactions.push(() => {
         isDone = true;
-        this.#tree = changed(this.#tree, list, note);
+        this.#tree = changed(this.#tree, list, position);
       });
       await this.#later();
       this.#call();
@@ -160,13 +160,13 @@ function written(file: Buffer, bytes: Uint8Array, at: number): Buffer {
   return next;
 }
 
-function changed(state: State, changes: readonly Entry[], note: CheckpointPosition | null | undefined): State {
+function changed(state: State, changes: readonly Entry[], position: CheckpointPosition | null | undefined): State {
   const entries = new Map(state.entries);
   for (const [key, value] of changes) {
     if (value === TOMBSTONE) entries.delete(key);
     else entries.set(key, Buffer.from(value));
   }
-  return { entries, note: note === undefined ? state.note : note };
+  return { entries, checkpointPosition: position === undefined ? state.checkpointPosition : position };
 }
 
 function storeOf({ entries }: State): MemoryStore {
@@ -181,7 +181,7 @@ function snapshotOf(state: State): TreeSnapshot {
     throw new Error('a snapshot is not written');
   };
   return {
-    note: () => state.note,
+    checkpointPosition: () => state.checkpointPosition,
     refuseClosed: () => {},
     get: (key) => store.get(key),
     range: (start, end, options) => store.range(start, end, options),

@@ -32,7 +32,7 @@ export const ROW = object(
 
 export function rowJson(row: AgreedRow): Readonly<Record<string, Json>> {
   if (row.kind === 'lease') return { ...row };
-  // The leader's note on an unclaimed job is not an owner.
+  // The leader's annotation on an unclaimed job is not an owner.
   const { value, ...rest } = row.kind === 'job' && row.state !== 'claimed' ? { ...row, owner: '' } : row;
   try {
     return { ...rest, value: toJson(decodeValue(value)) };

@@ -72,7 +72,10 @@ export interface LeafBookkeeping {
   pendingWriteOf?(dot: Dot): Write | undefined;
   /** For a follower tab of 0.2.0. See undo-lineage.ts. */
   noteUndos(notes: readonly UndoLineage[]): Promise<void>;
-  /** For a leader tab of 0.2.0: sends the note with its write, which was just made. Calls `stored` if the leader has taken it. */
+  /**
+   * For a leader tab of 0.2.0: sends the lineage with its write, which was just made. Calls `stored` if the leader has
+   * taken it.
+   */
   sendUndoNote?(note: UndoLineage<Write>, stored: () => void): void;
 }
 
@@ -83,6 +86,7 @@ export interface IndexedSpace {
 }
 
 export class SpaceContext {
+  /** Local bookkeeping of a leaf, which is unrelated to the notes of members. Released bundles call it by this name. */
   readonly notes: LeafBookkeeping;
   readonly skipped = new Skipped();
   readonly unwritten = new Unwritten(() => this.observer?.moved?.());

@@ -2,8 +2,8 @@
 
 export interface LatestOptions<State> {
   readonly read: () => State;
-  /** Arranges for `note` to be called after each change and at the end. Returns a function that unsubscribes. */
-  readonly listen: (note: () => void) => () => void;
+  /** Arranges for `notify` to be called after each change and at the end. Returns a function that unsubscribes. */
+  readonly listen: (notify: () => void) => () => void;
   readonly isOver: () => boolean;
   readonly signal: AbortSignal | undefined;
 }
@@ -17,12 +17,12 @@ export async function* latest<State>({
 }: LatestOptions<State>): AsyncGenerator<State, void> {
   let isNew = true;
   let wake = (): void => {};
-  const note = (): void => {
+  const notify = (): void => {
     isNew = true;
     wake();
   };
-  const stop = listen(note);
-  signal?.addEventListener('abort', note);
+  const stop = listen(notify);
+  signal?.addEventListener('abort', notify);
   try {
     while (!isOver() && signal?.aborted !== true) {
       if (isNew) {
@@ -34,6 +34,6 @@ export async function* latest<State>({
     }
   } finally {
     stop();
-    signal?.removeEventListener('abort', note);
+    signal?.removeEventListener('abort', notify);
   }
 }

@@ -104,7 +104,7 @@ export class LocalSpace implements SpaceBackend {
     this.#owner = owner;
     const replica = (this.replica = new Replica(replicaOptionsOf(parts)));
     const node = (this.node = this.#createNode());
-    this.context = new SpaceContext(this.#createNotes());
+    this.context = new SpaceContext(this.#createBookkeeping());
     this.context.observed = replica;
     if (config.role === 'leaf') this.context.unwritten.changed = () => node.run(() => {});
     (node.disk.ownRoom ?? storage.stall)?.follow(() => this.emitStatus());
@@ -151,7 +151,7 @@ export class LocalSpace implements SpaceBackend {
     });
   }
 
-  #createNotes(): LeafBookkeeping {
+  #createBookkeeping(): LeafBookkeeping {
     const { node } = this;
     return {
       forget: async (key, instead) => {

@@ -327,12 +327,12 @@ export class SpaceApi extends Handles<Write, WritingHost> {
     const { emitter } = this.#backend;
     return latest({
       read: () => this.status(),
-      listen: (note) => {
-        emitter.on('status', note);
-        emitter.on('stopped', note);
+      listen: (notify) => {
+        emitter.on('status', notify);
+        emitter.on('stopped', notify);
         return () => {
-          emitter.off('status', note);
-          emitter.off('stopped', note);
+          emitter.off('status', notify);
+          emitter.off('stopped', notify);
         };
       },
       isOver: () => this.#backend.isOver,

@@ -41,11 +41,11 @@ export interface UndoLineage<Name = WriteRanges> {
   readonly restored?: readonly Restored<Name>[] | undefined;
 }
 
-export const renamed = <From, To>(note: UndoLineage<From>, rename: (write: From) => To): UndoLineage<To> => ({
-  ...note,
-  runs: rename(note.runs),
-  reverted: note.reverted.map(rename),
-  restored: note.restored?.map((each) => ({
+export const renamed = <From, To>(lineage: UndoLineage<From>, rename: (write: From) => To): UndoLineage<To> => ({
+  ...lineage,
+  runs: rename(lineage.runs),
+  reverted: lineage.reverted.map(rename),
+  restored: lineage.restored?.map((each) => ({
     ...each,
     origins: each.origins.map(([write, before]) => [rename(write), before] as const),
   })),
@@ -70,10 +70,10 @@ export const lineageOf = <Name>(
 });
 
 /** Makes the write of each lineage depend on the write that it has reverted, and on those whose values it has restored. */
-export function adoptLineages(node: Node, notes: readonly UndoLineage[]): void {
+export function adoptLineages(node: Node, lineages: readonly UndoLineage[]): void {
   const dotsIn = (ranges: WriteRanges): Dot[] => ranges.map(([actor, n]) => ({ actor, n }));
   node.change(({ history }) => {
-    for (const { runs: ranges, reverted, restored = [] } of notes) {
+    for (const { runs: ranges, reverted, restored = [] } of lineages) {
       const [first] = dotsIn(ranges);
       if (first === undefined || history?.dependencies.of(first) !== undefined) continue;
       const earlier = [reverted[0], ...restored.map(({ origins }) => origins[0]?.[0])];
@@ -90,16 +90,16 @@ export function adoptLineages(node: Node, notes: readonly UndoLineage[]): void {
 export function adoptStoredLineages(node: Node, store: OrderedStore): void {
   const stored = Array.from(store.range(LINEAGES, endOfKeys(LINEAGES)), ([key, bytes]) => ({
     key,
-    notes: notesIn(bytes),
+    lineages: lineagesIn(bytes),
   }));
-  for (const { key, notes } of stored) {
-    adoptLineages(node, notes);
+  for (const { key, lineages } of stored) {
+    adoptLineages(node, lineages);
     node.keepAll(() => store.delete(key));
   }
 }
 
 /** A corrupt lineage is dropped. */
-function notesIn(bytes: Uint8Array): UndoLineage[] {
+function lineagesIn(bytes: Uint8Array): UndoLineage[] {
   try {
     return [
       renamed(JSON.parse(decodeUtf8(bytes)) as UndoLineage, (ranges): WriteRanges => ranges.map((range) => [...range])),

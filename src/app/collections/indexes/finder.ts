@@ -307,7 +307,7 @@ const nameIn = (path: Path, prefix: Path): string => path.slice(prefix.length, p
 
 /** The prefixes of the large deletes in progress. See src/core/replica/data/pending-removals.ts. */
 const removedPrefixes = ({ store }: Engine): Path[] =>
-  Array.from(store.range('p', 'q'), ([, note]) => new Reader(note).byteStringBlob());
+  Array.from(store.range('p', 'q'), ([, removal]) => new Reader(removal).byteStringBlob());
 
 /** Returns the first `count` matching rows after `after`, in order, without sorting all of them. */
 function firstOf(

@@ -6,23 +6,26 @@ import type { AnyRow } from '../reading/rows.ts';
 import { ExactSum } from './sum.ts';
 import type { Table } from '../reading/table.ts';
 
-/** Tells `note` of each row that may have changed, with undefined if it does not match. It calls `reset` before it starts over. */
+/**
+ * Tells `onRow` of each row that may have changed, with undefined if it does not match. It calls `reset` before it
+ * starts over.
+ */
 export function following<Result>(
   table: Table,
   plan: QueryPlan,
   finder: Finder | undefined,
-  { reset, note, result }: Aggregate<Result>,
+  { reset, onRow, result }: Aggregate<Result>,
 ): Live<Result> {
   const cursor = table.cursor();
   const apply = (ids: ReadonlySet<string> | null): void => {
     if (ids === null) {
       reset();
-      for (const row of finder?.all() ?? []) note(row.id, row);
+      for (const row of finder?.all() ?? []) onRow(row.id, row);
     }
     const read = readerOf(table, finder);
     for (const id of ids ?? (finder === undefined ? table.all().keys() : [])) {
       const stored = read(id);
-      note(id, isSelected(plan, stored, undefined) ? stored.row : undefined);
+      onRow(id, isSelected(plan, stored, undefined) ? stored.row : undefined);
     }
   };
   return new LiveValue(() => {
@@ -33,7 +36,7 @@ export function following<Result>(
 
 interface Aggregate<Result> {
   readonly reset: () => void;
-  readonly note: (id: string, row: AnyRow | undefined) => void;
+  readonly onRow: (id: string, row: AnyRow | undefined) => void;
   readonly result: () => Result;
 }
 
@@ -42,7 +45,7 @@ export function liveCount(table: Table, plan: QueryPlan, finder: Finder | undefi
   const members = new Set<string>();
   return following(table, plan, finder, {
     reset: () => members.clear(),
-    note: (id, row) => void (row === undefined ? members.delete(id) : members.add(id)),
+    onRow: (id, row) => void (row === undefined ? members.delete(id) : members.add(id)),
     result: () => members.size,
   });
 }
@@ -56,7 +59,7 @@ export function liveSum(table: Table, plan: QueryPlan, finder: Finder | undefine
       summands.clear();
       sum = new ExactSum();
     },
-    note(id, row) {
+    onRow(id, row) {
       sum.add(summands.get(id), -1);
       sum.add(row?.[name]);
       if (row === undefined) summands.delete(id);

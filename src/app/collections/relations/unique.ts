@@ -61,7 +61,7 @@ function liveSharers({ table, indexes }: Parts, group: Group): Live<string[][]> 
   const shared = new Set<Set<string>>();
   return following(table, plan, indexes.finderOf(plan, 'ids'), {
     reset: () => [keys, holders, shared].forEach((each) => each.clear()),
-    note(id, row) {
+    onRow(id, row) {
       const before = holders.get(keys.get(id) ?? '');
       if (before?.delete(id) && before.size < 2) shared.delete(before);
       if (before?.size === 0) holders.delete(keys.get(id)!);

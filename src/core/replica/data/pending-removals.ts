@@ -33,7 +33,7 @@ const writer = new Writer();
 export class PendingRemovals {
   readonly #engine: Engine;
   readonly #keys: string;
-  readonly #notes = new Map<RemovalId, PendingRemoval>();
+  readonly #byId = new Map<RemovalId, PendingRemoval>();
   #lastId = 0;
 
   constructor(engine: Engine) {
@@ -42,54 +42,54 @@ export class PendingRemovals {
     this.#keys = kindPrefix('p', shard);
     for (const [key, value] of store.range(this.#keys, endOfKeys(this.#keys))) {
       this.#lastId = numberOfKey(key.slice(this.#keys.length));
-      this.#notes.set(this.#lastId, decodeRemoval(value));
+      this.#byId.set(this.#lastId, decodeRemoval(value));
     }
   }
 
   get size(): number {
-    return this.#notes.size;
+    return this.#byId.size;
   }
 
   /** All pending removals, oldest first. */
   get all(): readonly PendingRemoval[] {
-    return [...this.#notes.values()];
+    return [...this.#byId.values()];
   }
 
   get oldest(): readonly [RemovalId, PendingRemoval] | undefined {
-    return this.#notes.entries().next().value;
+    return this.#byId.entries().next().value;
   }
 
-  add(note: PendingRemoval): RemovalId {
-    this.#engine.changing?.(note.prefix, true);
+  add(removal: PendingRemoval): RemovalId {
+    this.#engine.changing?.(removal.prefix, true);
     this.#lastId++;
-    this.#notes.set(this.#lastId, note);
-    this.#engine.store.put(this.#keys + keyOfNumber(this.#lastId), encodeRemoval(note));
-    this.#engine.lists.forget(note.prefix);
+    this.#byId.set(this.#lastId, removal);
+    this.#engine.store.put(this.#keys + keyOfNumber(this.#lastId), encodeRemoval(removal));
+    this.#engine.lists.forget(removal.prefix);
     return this.#lastId;
   }
 
   delete(id: RemovalId): void {
     // Corrupt records were not removed and become visible again.
-    this.#engine.lists.forget(this.#notes.get(id)?.prefix ?? '');
-    this.#notes.delete(id);
+    this.#engine.lists.forget(this.#byId.get(id)?.prefix ?? '');
+    this.#byId.delete(id);
     this.#engine.store.delete(this.#keys + keyOfNumber(id));
   }
 
   /** Returns the entries that a reader should see at `path`: none if the record is still to be removed. */
   seen(path: Path, entries: readonly Entry[]): readonly Entry[] {
-    return this.#notes.size === 0 || this.of(path, entries) === undefined ? entries : NOTHING;
+    return this.#byId.size === 0 || this.of(path, entries) === undefined ? entries : NOTHING;
   }
 
   /** Like `seen`, for a reader of values: a large counter is replaced by its summary, unless it may be hidden. */
   shown(path: Path, row: StoredRecord): readonly Entry[] {
-    return this.#notes.size > 0 && this.isAbout(path) ? this.seen(path, row.entries) : (row.summary ?? row.entries);
+    return this.#byId.size > 0 && this.isAbout(path) ? this.seen(path, row.entries) : (row.summary ?? row.entries);
   }
 
   /**
    * Returns the removal that has yet to remove this record, if any. A removal affects only what existed when it began.
    */
   of(path: Path, entries: readonly Entry[]): RemovalId | undefined {
-    for (const [id, { prefix, before }] of this.#notes) {
+    for (const [id, { prefix, before }] of this.#byId) {
       if (!path.startsWith(prefix) || isLedgerPath(path) || outlivesRemovalOf(prefix, path)) continue;
       const hasOldValue = entries.some(({ kind, actor, n }) => kind === 'live' && before.has(actor, n));
       if (!hasOldValue || !isPresent(path, entries, 0)) continue;
@@ -103,19 +103,19 @@ export class PendingRemovals {
 
   /** Returns a test of whether one of the removals now in progress still is, or undefined if there is none. */
   watch(): (() => boolean) | undefined {
-    const ids = [...this.#notes.keys()];
-    return ids.length === 0 ? undefined : () => ids.some((id) => this.#notes.has(id));
+    const ids = [...this.#byId.keys()];
+    return ids.length === 0 ? undefined : () => ids.some((id) => this.#byId.has(id));
   }
 
   /** Returns the removals in progress that may hide records under these prefixes. */
   under(prefixes: readonly Path[]): RemovalId[] {
     const overlaps = (a: Path): boolean => prefixes.some((b) => a.startsWith(b) || b.startsWith(a));
-    return [...this.#notes].flatMap(([id, { prefix }]) => (overlaps(prefix) ? id : []));
+    return [...this.#byId].flatMap(([id, { prefix }]) => (overlaps(prefix) ? id : []));
   }
 
   /** Whether `path` is under the prefix of a removal in progress. */
   isAbout(path: Path): boolean {
-    for (const { prefix } of this.#notes.values()) if (path.startsWith(prefix)) return true;
+    for (const { prefix } of this.#byId.values()) if (path.startsWith(prefix)) return true;
     return false;
   }
 }

@@ -2,17 +2,17 @@
  * Removes everything under a prefix, a *slice* of a few records at a time, so that a large removal does not block other
  * work.
  *
- *     begin ──note stored──▶ in progress: one slice of records per turn ──▶ done
+ *     begin ──pending removal stored──▶ in progress: one slice of records per turn ──▶ done
  *
  * Removing a set of a million elements takes a while, yet local readers see it disappear at once. This is because the
- * removal begins by storing a *note*, which tells readers to hide the records that are still to be removed
+ * removal begins by storing a *pending removal*, which tells readers to hide the records that are still to be removed
  * (pending-removals.ts).
  *
  * ⚑ removal-seen: a removal affects only what existed when it began. If a local write or a peer's message is about to
  * change a record that is still to be removed, `settle` removes the record first. Otherwise a later slice would remove
  * the new value too.
- * ⚑ removal-whole: a removal is all or nothing. Its note becomes durable no later than its first slice, so an
- * interrupted removal resumes after a restart.
+ * ⚑ removal-whole: a removal is all or nothing. Its pending removal becomes durable no later than its first slice, so
+ * an interrupted removal resumes after a restart.
  */
 import type { RemovalId, Removed } from '../../protocol/terms.ts';
 import { Clock } from '../../../../crdts/causality/clock.ts';
@@ -58,13 +58,14 @@ export interface RemovalParts {
 }
 
 export class Removals {
+  /** The pending removals. Write rules from the bundles of earlier releases read them under this name. */
   readonly notes: PendingRemovals;
   readonly #parts: RemovalParts;
   readonly #progress = new Map<RemovalId, Progress>();
   readonly #room = new FairShare(REMOVALS_MAX);
   /** The claims of the removals that began in this run. */
   readonly #claims = new Map<RemovalId, Claim>();
-  /** One claim for the removals of earlier runs. A note does not name its user. */
+  /** One claim for the removals of earlier runs. A pending removal does not name its user. */
   readonly #resumed = this.#room.claim(OWNER_USER);
 
   constructor(parts: RemovalParts) {

@@ -19,14 +19,14 @@ const TRIES_MAX = 20;
 /** Writes the marker file. Errors are ignored: without the marker, the next start simply checks the file first. */
 export async function markCleanShutdown(dir: string, dataPath: string): Promise<void> {
   if (wasShutDownCleanly(dir, dataPath)) return;
-  const note = join(dir, MARKER_FILE);
+  const marker = join(dir, MARKER_FILE);
   try {
     const left = await stat(dataPath, { bigint: true });
     for (let tries = 0; tries < TRIES_MAX; tries++) {
-      await writeFile(note, textOf(left), { mode: 0o664 });
+      await writeFile(marker, textOf(left), { mode: 0o664 });
       // A write to the data file within the same tick of the file system's clock would keep the recorded ctime, and go
       // unnoticed. The marker's own ctime shows whether that tick is over. If it never does, the marker is removed.
-      if ((await stat(note, { bigint: true })).ctimeNs > left.ctimeNs) return;
+      if ((await stat(marker, { bigint: true })).ctimeNs > left.ctimeNs) return;
       await pause(1);
     }
   } catch {}

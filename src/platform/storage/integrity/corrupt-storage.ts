@@ -58,8 +58,8 @@ export class CorruptStorage implements Storage {
     this.#meta = meta;
     this.#leafRanges = leafRangesOf(this.#file, meta, database);
     this.rootEntries = new Map(rootEntriesOf(this.#file));
-    const note = log === undefined ? null : this.note();
-    const logged = note === null ? null : readLogged(note, log?.read() ?? []);
+    const position = log === undefined ? null : this.checkpointPosition();
+    const logged = position === null ? null : readLogged(position, log?.read() ?? []);
     this.#newer = logged === null ? [] : [logged.entries];
     this.isLogCorrupt = (logged?.lost ?? null) !== null;
     this.format = toByteString(this.rootEntries.get(FORMAT_KEY) ?? new Uint8Array(0));
@@ -74,9 +74,9 @@ export class CorruptStorage implements Storage {
   }
 
   /** Returns the checkpoint position. */
-  note(): CheckpointPosition | null {
-    const note = this.rootEntries.get(LOG_KEY);
-    return note === undefined || note === null ? null : decodePosition(note);
+  checkpointPosition(): CheckpointPosition | null {
+    const position = this.rootEntries.get(LOG_KEY);
+    return position === undefined || position === null ? null : decodePosition(position);
   }
 
   get(key: Key): Uint8Array | undefined {
@@ -143,7 +143,7 @@ export class CorruptStorage implements Storage {
 
   snapshot(): TreeSnapshot {
     return {
-      note: () => this.note(),
+      checkpointPosition: () => this.checkpointPosition(),
       refuseClosed: () => this.#refuseClosed(),
       get: (key) => this.get(key),
       range: (start, end, options) => this.range(start, end, options),

@@ -6,7 +6,7 @@ import { syncFile } from '../fsync.ts';
 import { commitFailure } from '../storage-errors.ts';
 import { LogFilesOfDirectory } from '../wal/log-files.ts';
 import type { Entry } from '../wal/overlay.ts';
-import { noteOf, recover } from '../wal/recovery.ts';
+import { checkpointPositionOf, recover } from '../wal/recovery.ts';
 import { DATA_FILE } from './directory.ts';
 import { markFinished } from './format.ts';
 import type { LmdbTree } from './lmdb-tree.ts';
@@ -21,7 +21,7 @@ import { loadLmdb, thisMachine } from './platform.ts';
 export async function emptyLog(dir: string, lock: DirectoryLock): Promise<void> {
   const lmdb = await loadLmdb(thisMachine);
   const reader = (await openTree(lmdb, { dir, readOnly: true }, thisMachine)) as LmdbTree;
-  const isEmpty = noteOf(reader) === null;
+  const isEmpty = checkpointPositionOf(reader) === null;
   await reader.close();
   // Avoid opening it for writing, which fails if this process already has it open read-only.
   if (isEmpty) return;

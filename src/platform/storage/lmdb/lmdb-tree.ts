@@ -215,9 +215,9 @@ export class LmdbTree implements Tree {
   /**
    * lmdb starts writing while it is still receiving entries. It keeps references to the values and reads them later.
    */
-  write(entries: Iterable<Entry>, note?: CheckpointPosition | null): Promise<void> {
+  write(entries: Iterable<Entry>, position?: CheckpointPosition | null): Promise<void> {
     if (this.#corrupt !== undefined) return Promise.reject(corruptPageError(this.#settings.dir));
-    if (this.#isUnchecked) return this.#writeAfterCheck(entries, note);
+    if (this.#isUnchecked) return this.#writeAfterCheck(entries, position);
     const format = this.#newFormat;
     let bytes = 0;
     const written = this.#records.batch(() => {
@@ -227,7 +227,7 @@ export class LmdbTree implements Tree {
         if (value === TOMBSTONE) void this.#records.remove(key);
         else void this.#records.put(key, value);
       }
-      if (note !== undefined) this.#note(note);
+      if (position !== undefined) this.#putCheckpointPosition(position);
       if (format !== null) void this.#root.put(FORMAT_KEY, Buffer.from(format, 'latin1'));
     });
     const durable: Promise<unknown> = this.#settings.needsFullSync ? written.then(() => this.#kept.sync()) : written;
@@ -235,7 +235,7 @@ export class LmdbTree implements Tree {
       () => {
         // Only now, because a write that finds the disk full is repeated.
         if (this.#newFormat === format) this.#newFormat = null;
-        this.#written(note !== undefined);
+        this.#written(position !== undefined);
       },
       (error: unknown) => this.#rejected(error, bytes),
     );
@@ -256,21 +256,21 @@ export class LmdbTree implements Tree {
     await Promise.all([written, ...puts]).catch((error: unknown) => this.#rejected(error, bytes));
   }
 
-  async #writeAfterCheck(entries: Iterable<Entry>, note: CheckpointPosition | null | undefined): Promise<void> {
+  async #writeAfterCheck(entries: Iterable<Entry>, position: CheckpointPosition | null | undefined): Promise<void> {
     this.#isAwaited = true;
     // The check alone does not keep the process alive, but a waiting write must.
     const stay = setInterval(() => {}, 1_000);
     await this.#checked.finally(() => clearInterval(stay));
-    return this.write(entries, note);
+    return this.write(entries, position);
   }
 
   get #kept(): KeptFile {
     return (this.#file ??= new KeptFile(this.#settings.dataPath));
   }
 
-  #note(note: CheckpointPosition | null): void {
-    if (note === null) void this.#root.remove(LOG_KEY);
-    else void this.#root.put(LOG_KEY, encodePosition(note));
+  #putCheckpointPosition(position: CheckpointPosition | null): void {
+    if (position === null) void this.#root.remove(LOG_KEY);
+    else void this.#root.put(LOG_KEY, encodePosition(position));
   }
 
   #written(isMoved: boolean): void {
@@ -491,11 +491,11 @@ class LmdbSnapshot implements TreeSnapshot {
     if (lastWrite !== null) refuseChanged(dir, this.#lastWrite, lastWrite());
   }
 
-  note(): CheckpointPosition | null {
+  checkpointPosition(): CheckpointPosition | null {
     const transaction = this.#opened();
-    const note = attempt(this.#settings.failed, () => this.#root.get(LOG_KEY, { transaction }));
+    const position = attempt(this.#settings.failed, () => this.#root.get(LOG_KEY, { transaction }));
     this.#check();
-    return note === undefined ? null : decodePosition(note);
+    return position === undefined ? null : decodePosition(position);
   }
 
   refuseClosed(): void {

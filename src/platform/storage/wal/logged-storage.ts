@@ -407,8 +407,8 @@ export class LoggedStorage implements Storage {
     return isFew ? this.#writeDirectly(entries) : this.#begin(entries);
   }
 
-  #writeDirectly(entries: Pending, note?: CheckpointPosition): Promise<void> {
-    return this.#whenRoom(() => this.#tree.write(entries.entryViews(), note));
+  #writeDirectly(entries: Pending, position?: CheckpointPosition): Promise<void> {
+    return this.#whenRoom(() => this.#tree.write(entries.entryViews(), position));
   }
 
   /** Runs a write to LMDB, and repeats it while the disk is full. A failed transaction has changed nothing. */
@@ -437,7 +437,7 @@ export class LoggedStorage implements Storage {
   async #begin(entries: Pending): Promise<void> {
     const log = new WriteLog(this.#files, this.#settings.isRelaxed);
     await this.#files.open();
-    await this.#writeDirectly(entries, log.note(0, 0));
+    await this.#writeDirectly(entries, log.checkpointPosition(0, 0));
     this.#log = log;
   }
 
@@ -509,12 +509,12 @@ export class LoggedStorage implements Storage {
 
   async #moveAll(log: WriteLog, synced: Promise<number>, isEnd: boolean): Promise<void> {
     const last = await synced;
-    const done = isEnd ? null : log.note(last, last);
+    const done = isEnd ? null : log.checkpointPosition(last, last);
     const { sliceEntries, turnMs } = this.#pace;
     // New commits accumulate in memory meanwhile. The more there are, the more of each turn the checkpoint takes.
     const ofTurn = (): number => turnMs * (1 + CHECKPOINT_SPEEDUP * this.#loggedShare);
     const isBehind = (): boolean => this.#loggedShare >= 1;
-    const begun = log.note(this.#has, last);
+    const begun = log.checkpointPosition(this.#has, last);
     await this.#whenRoom(() => moveInto(this.#tree, this.#moving, begun, done, sliceEntries, ofTurn, isBehind));
     this.#has = last;
   }

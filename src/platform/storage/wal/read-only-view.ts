@@ -34,9 +34,9 @@ export function snapshotOf(dir: string, tree: Tree, files: Pick<LogFiles, 'read'
     const read = files.read();
     const snapshot = tree.snapshot();
     try {
-      const note = snapshot.note();
-      if (note === null) return snapshot;
-      const { entries, lost } = read === null ? NO_LOG : readLogged(note, read);
+      const position = snapshot.checkpointPosition();
+      if (position === null) return snapshot;
+      const { entries, lost } = read === null ? NO_LOG : readLogged(position, read);
       if (lost === null) return entries.size === 0 ? snapshot : new SnapshotWithLog(snapshot, [entries]);
       if (lost === lostBefore) throw read === null ? logMissing(dir) : corruptLogError(dir);
       lostBefore = lost;

@@ -30,10 +30,10 @@ export interface LeftLog extends LogEnd {
 }
 
 /** Returns the checkpoint position, or null if no WAL is needed. */
-export function noteOf(tree: Tree): CheckpointPosition | null {
+export function checkpointPositionOf(tree: Tree): CheckpointPosition | null {
   const snapshot = tree.snapshot();
   try {
-    return snapshot.note();
+    return snapshot.checkpointPosition();
   } finally {
     snapshot.close();
   }
@@ -44,22 +44,22 @@ export function noteOf(tree: Tree): CheckpointPosition | null {
  * after an error. Throws `PageDamaged`, `StorageTorn` and any error from LMDB. An error loses no data.
  */
 export async function takeOver(dir: string, tree: Tree, files: LogFiles): Promise<LeftLog | undefined> {
-  const note = noteOf(tree);
-  if (note === null) return undefined;
-  const logged = readWhole(dir, note, files);
+  const position = checkpointPositionOf(tree);
+  if (position === null) return undefined;
+  const logged = readWhole(dir, position, files);
   const { entries, last, ends, hasGap } = logged;
   if (hasGap) {
-    await empty(tree, files, note, logged);
+    await empty(tree, files, position, logged);
     return undefined;
   }
-  if (last === note.has && (await fits(empty(tree, files, note, logged)))) return undefined;
+  if (last === position.has && (await fits(empty(tree, files, position, logged)))) return undefined;
   await files.open();
   for (const turn of [0, 1] as const) await files.cut(turn, ends[turn]?.end ?? 0);
   await syncBoth(files);
   // ⚑ old-builds: LMDB must carry this build's format version before this build writes a frame.
-  const isFormatDue = !(await fits(tree.write([], note)));
+  const isFormatDue = !(await fits(tree.write([], position)));
   const turn = ends[0]?.number === last ? 0 : 1;
-  return { series: note.series, has: note.has, entries, last, turn, at: ends[turn]?.end ?? 0, isFormatDue };
+  return { series: position.series, has: position.has, entries, last, turn, at: ends[turn]?.end ?? 0, isFormatDue };
 }
 
 /** Resolves with false if a write to LMDB finds the disk full. The store must open all the same, to serve reads. */
@@ -75,14 +75,14 @@ async function fits(write: Promise<void>): Promise<boolean> {
 
 /** Checkpoints the whole WAL and deletes it. Throws the same errors as `takeOver`. */
 export async function recover(dir: string, tree: Tree, files: LogFiles, sliceEntries?: number): Promise<void> {
-  const note = noteOf(tree);
-  if (note !== null) await empty(tree, files, note, readWhole(dir, note, files), sliceEntries);
+  const position = checkpointPositionOf(tree);
+  if (position !== null) await empty(tree, files, position, readWhole(dir, position, files), sliceEntries);
 }
 
-function readWhole(dir: string, note: CheckpointPosition, files: LogFiles): Logged {
+function readWhole(dir: string, position: CheckpointPosition, files: LogFiles): Logged {
   const read = files.read();
   if (read === null) throw logMissing(dir);
-  const logged = readLogged(note, read);
+  const logged = readLogged(position, read);
   if (logged.lost !== null) throw corruptLogError(dir);
   return logged;
 }
@@ -90,14 +90,14 @@ function readWhole(dir: string, note: CheckpointPosition, files: LogFiles): Logg
 async function empty(
   tree: Tree,
   files: LogFiles,
-  note: CheckpointPosition,
+  position: CheckpointPosition,
   logged: Logged,
   sliceEntries?: number,
 ): Promise<void> {
   try {
     await files.open();
     await syncBoth(files);
-    await moveInto(tree, [logged.entries], { ...note, begun: logged.last }, null, sliceEntries);
+    await moveInto(tree, [logged.entries], { ...position, begun: logged.last }, null, sliceEntries);
   } finally {
     await files.close();
   }

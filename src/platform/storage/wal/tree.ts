@@ -2,7 +2,7 @@
  * The interface of the ordered store behind the write-ahead log (WAL). LMDB implements it. Tests substitute a disk that
  * can lose power.
  *
- * A *checkpoint* copies entries from the WAL into the tree. With them, the tree stores a *note*: the checkpoint position
+ * A *checkpoint* copies entries from the WAL into the tree. With them, the tree stores the *checkpoint position*
  * (log-frames.ts), which tells recovery which frames the tree already has.
  */
 import type { HearsayError } from '../../../../crdts/errors/error.ts';
@@ -16,10 +16,11 @@ export interface Tree extends Pick<OrderedStore, 'get' | 'range'> {
   readonly isPacked: boolean;
   /**
    * Writes the entries atomically, after all earlier writes, and resolves once they are on disk. A `TOMBSTONE` value
-   * deletes its key. `note` is the new checkpoint position, or null if no WAL is needed any more. If it is omitted, the
-   * stored position stays. Rejects with the same errors as a commit. The values must not change until the promise settles.
+   * deletes its key. `position` is the new checkpoint position, or null if no WAL is needed any more. If it is omitted,
+   * the stored position stays. Rejects with the same errors as a commit. The values must not change until the promise
+   * settles.
    */
-  write(entries: Iterable<Entry>, note?: CheckpointPosition | null): Promise<void>;
+  write(entries: Iterable<Entry>, position?: CheckpointPosition | null): Promise<void>;
   /**
    * Announces a key that is about to be written. Returns true if it needs a newer format than the stored one. The next
    * `write` stores that format, and the key must not be logged before then.
@@ -41,7 +42,7 @@ export interface Tree extends Pick<OrderedStore, 'get' | 'range'> {
 
 export interface TreeSnapshot extends Snapshot {
   /** Returns the checkpoint position, or null if no WAL is needed. Throws `Malformed`. */
-  note(): CheckpointPosition | null;
+  checkpointPosition(): CheckpointPosition | null;
   /** Throws the error that a read would throw if the snapshot is closed or has failed. */
   refuseClosed(): void;
 }

@@ -60,7 +60,7 @@ export class WriteLog {
     return this.#at;
   }
 
-  note(has: number, begun: number): CheckpointPosition {
+  checkpointPosition(has: number, begun: number): CheckpointPosition {
     return { series: this.series, has, begun };
   }
 

@@ -1,11 +1,13 @@
 /**
  * Brings back what a backup has under a prefix and a space lacks now. missing.ts decides what that is.
  *
- * A key is examined and written in one turn and one batch, so it is whole or still missing after an interruption. A key that
- * is too large for that, or has a file, gets a *mark* until it is complete. It counts as missing while it has the mark.
+ * A key is examined and written in one turn and one batch, so it is whole or still missing after an interruption. A key
+ * that is too large for that, or has a file, gets a *mark* until it is complete. It counts as missing while it has the
+ * mark.
  *
- * A *note* remembers the backup that was last used for a prefix. Without it, repeating the command would find the
- * delete before the mistake, and undo that too. Marks and notes are system records, so other members see them.
+ * A `LastUndelete` remembers the backup that was last used for a prefix. Without it, repeating the command would find
+ * the delete before the mistake, and undo that too. Both it and the marks are system records, so other members see
+ * them.
  */
 import { DeadlineHost } from '../../../../crdts/deadlines/deadline-host.ts';
 import { copyFilter, deadlineOf } from '../../../../crdts/deadlines/deadline.ts';
@@ -51,13 +53,13 @@ const BATCH_RECORDS = 1_000;
 const BATCH_BYTES = 2 ** 20;
 const KEYS_LISTED = 20;
 const EARLIER_LISTED = 10;
-const NOTE_MS = 365 * 86_400_000;
+const RECORD_TTL_MS = 365 * 86_400_000;
 
 const systemPath = (kind: string, name: Path): Path => `${MOVE_NOTES}${kind}${hashOf(name).toString('hex', 0, 16)}`;
 const markOf = (key: Path): Path => systemPath('bk', key);
-const noteOf = (start: Path): Path => systemPath('bp', start);
+const lastUndeletePathOf = (start: Path): Path => systemPath('bp', start);
 
-type Note = { readonly id: string; readonly createdMs: number; readonly isDone: boolean };
+type LastUndelete = { readonly id: string; readonly createdMs: number; readonly isDone: boolean };
 
 /** A key that has expired counts as missing, also before a member has deleted it. Use the result within one turn. */
 function liveOf({ node }: FileTransfer): RecordReader {
@@ -82,9 +84,14 @@ export async function chooseBackup(
   target: FileTransfer,
   search: Search,
 ): Promise<Pick<Undeleted, 'backup' | 'earlier'>> {
-  const note = registerValue(liveOf(target).entries(noteOf(search.start)), Date.now()) as Note | undefined;
-  const unfinished = directory.chains.flat().find(({ backup }) => note?.isDone === false && backup.id === note.id);
-  const afterMs = note !== undefined && note.createdMs <= Date.now() ? note.createdMs : -Infinity;
+  const lastUndelete = registerValue(liveOf(target).entries(lastUndeletePathOf(search.start)), Date.now()) as
+    | LastUndelete
+    | undefined;
+  const unfinished = directory.chains
+    .flat()
+    .find(({ backup }) => lastUndelete?.isDone === false && backup.id === lastUndelete.id);
+  const afterMs =
+    lastUndelete !== undefined && lastUndelete.createdMs <= Date.now() ? lastUndelete.createdMs : -Infinity;
   let chosen: KeptBackup | null = null;
   let withStock: KeptBackup | null = null;
   const earlier: Undeleted['earlier'][number][] = [];
@@ -176,16 +183,20 @@ export class Undelete {
   async run(): Promise<Omit<Undeleted, 'earlier'>> {
     const { backup, target, prefix, isDryRun, signal } = this.#parts;
     const start = keysPrefix(prefix);
-    const note = (isDone: boolean): Edit =>
-      setRegister(noteOf(start), { id: backup.id, createdMs: backup.createdMs, isDone }, Date.now() + NOTE_MS);
-    await this.#write([note(false)]);
+    const remember = (isDone: boolean): Edit =>
+      setRegister(
+        lastUndeletePathOf(start),
+        { id: backup.id, createdMs: backup.createdMs, isDone },
+        Date.now() + RECORD_TTL_MS,
+      );
+    await this.#write([remember(false)]);
     for (let from: Path | undefined = start; from !== undefined; await nextTurn()) {
       signal.throwIfAborted();
       const [rows, next] = this.#read(from, endOfPrefix(start));
       await this.#restore(rows, next);
       from = next;
     }
-    await this.#write([note(true)]);
+    await this.#write([remember(true)]);
     if (!isDryRun && target.w !== undefined) await target.replicated({ copies: target.w, signal });
     const [restored, kept, withoutContents] = [this.#restored, this.#kept, this.#withoutContents];
     return {
@@ -239,7 +250,7 @@ export class Undelete {
       if (current.state !== 'missing' || current.isMarked) return;
       current.isMarked = true;
       const markMs = Math.max(Date.now(), this.#parts.backup.createdMs + 1);
-      edits.push(setRegister(markOf(current.key), markMs, Date.now() + NOTE_MS));
+      edits.push(setRegister(markOf(current.key), markMs, Date.now() + RECORD_TTL_MS));
     };
     const finish = (): void => {
       if (this.#current?.isMarked) edits.push(removeRecord(markOf(this.#current.key)));

@@ -1,7 +1,7 @@
 /**
- * Keeps the replicated notes of core/cluster/token-keys.ts in step with a member's keyring.
+ * Keeps the replicated records of core/cluster/token-keys.ts in step with a member's keyring.
  *
- * A token that an earlier release has listed has no note. It gets one when the keys change, with all keys held until
+ * A token that an earlier release has listed has no record. It gets one when the keys change, with all keys held until
  * then: members sync only under a shared key, so it cannot be of a later one.
  */
 import type { Edit } from '../../../crdts/engine/engine.ts';
@@ -11,9 +11,9 @@ import type { Node } from '../node/node.ts';
 import type { Keyring } from './keyring.ts';
 
 /** Call before the node has any link. */
-export function keepTokenNotes(keyring: Keyring, node: Node, logger: Logger): void {
+export function keepTokenKeyRecords(keyring: Keyring, node: Node, logger: Logger): void {
   const { engine } = node.subject();
-  // A member that cannot write must still change its keys and serve reads. The token's next use repeats its note.
+  // A member that cannot write must still change its keys and serve reads. The token's next use repeats its record.
   const write = (editsOf: () => Edit[]): void => {
     try {
       const edits = editsOf();
@@ -32,7 +32,7 @@ export function keepTokenNotes(keyring: Keyring, node: Node, logger: Logger): vo
     return [...first, ...endKeys(engine, ended)];
   };
   keyring.onChange(() => write(editsOfChange));
-  /** The requests with one token share their claims (token-cache.ts), so they do not each read its note. */
+  /** The requests with one token share their claims (token-cache.ts), so they do not each read its record. */
   const checked = new WeakSet<object>();
   keyring.onToken = (claims, key, isSeen) => {
     const { id, user } = claims;
@@ -43,6 +43,6 @@ export function keepTokenNotes(keyring: Keyring, node: Node, logger: Logger): vo
     // The key has never changed on this member. But it may come from a backup that is older than the token's exchange.
     write(() => (lacksKeyOf(engine, id, keyring.ids) ? addTokenKeys(engine, id, [key], true) : []));
   };
-  // Loading may have replaced the key, or a crash may have lost the last notes.
+  // Loading may have replaced the key, or a crash may have lost the last records.
   write(editsOfChange);
 }
