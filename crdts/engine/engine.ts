@@ -506,8 +506,8 @@ export class Engine extends Records {
   }
 
   /**
-   * Checks each record separately. An event may never arrive if its only holder is gone, and that must not keep the
-   * other records.
+   * Checks each record separately. An event may never arrive if the only replica that had it is gone, and that must not
+   * keep the other records.
    */
   #dropEmpty(): void {
     const isFromStart = this.#emptyFrom === '';

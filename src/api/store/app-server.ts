@@ -11,7 +11,7 @@ import { networkInterfaces } from 'node:os';
 import { appReportOf, setAppReport } from '../../core/cluster/web-app.ts';
 import { type Interfaces, lanAddressesOf, links6Of } from '../../platform/discovery/addresses.ts';
 import type { LanAddress } from '../../platform/discovery/contract.ts';
-import type { NameHolders, SharedName } from '../../platform/discovery/shared-name.ts';
+import type { NameMembers, SharedName } from '../../platform/discovery/shared-name.ts';
 import { idleTimers } from '../../platform/system/timers.ts';
 import type { Node } from '../../runtime/node/node.ts';
 import type { Config, ListenConfig } from '../../runtime/options/options.ts';
@@ -63,7 +63,7 @@ export async function startAppServer(parts: AppServerParts): Promise<() => Promi
   const refresh = (): void => {
     const current = interfaces();
     const addresses = lanAddressesOf(where.host, current);
-    responder?.update({ ...holdersOf(node, name, addresses), links6: links6Of(current) });
+    responder?.update({ ...nameMembersOf(node, name, addresses), links6: links6Of(current) });
     const mdns = responder && name !== null ? { name, ...responder.status } : null;
     warnOfConflict(mdns?.conflicts.join(', ') ?? '');
     warnOfFailure(mdns?.failure ?? '');
@@ -103,7 +103,7 @@ export async function startAppServer(parts: AppServerParts): Promise<() => Promi
   };
 }
 
-function holdersOf(node: Node, name: string | null, own: readonly LanAddress[]): NameHolders {
+function nameMembersOf(node: Node, name: string | null, own: readonly LanAddress[]): NameMembers {
   if (node.state !== 'open') return { isServing: false, own, alive: [], known: new Set() };
   const { identity, advertised } = node.subject();
   const servers = appServersOf(node);

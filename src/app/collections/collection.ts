@@ -73,7 +73,7 @@ import type { Problem, TrashedRow } from './reading/rows.ts';
 import type { Table } from './reading/table.ts';
 import { checkIdIsFree, liveTrash, purgeRow, purgeRows, restoreRow, trashRow } from './writing/trash.ts';
 import { warnOfUndefined } from './queries/undefined-filter.ts';
-import { type Duplicate, holdersOf, liveDuplicates } from './relations/unique.ts';
+import { type Duplicate, claimantsOf, liveDuplicates } from './relations/unique.ts';
 import { checkedHostOf } from '../live/source.ts';
 
 const collections = new WeakMap<object, WeakMap<Definition, object>>();
@@ -151,7 +151,7 @@ export class Collection<F extends Fields> extends Opaque {
     (values: Partial<Row<F>>): Row<F> | undefined;
     <Name extends UniqueName<F>>(name: Name, value: Row<F>[Name & keyof Row<F>]): Row<F> | undefined;
   } = (by: string | Partial<Row<F>>, value?: unknown) =>
-    holdersOf(this.#parts, typeof by === 'string' ? { [by]: value } : by)[0] as Row<F> | undefined;
+    claimantsOf(this.#parts, typeof by === 'string' ? { [by]: value } : by)[0] as Row<F> | undefined;
 
   /** Returns the live value of one row. */
   readonly row = (id: string): Live<Row<F> | undefined> =>

@@ -2,15 +2,15 @@
  * Decides when a view may show the store as it is (consistent-view.ts).
  *
  * A received record keeps, as *causal context*, the events that its writer and its sender had seen and this replica
- * lacks (crdts/engine/engine.ts). Those include its causes and the rest of its batch. A store without causal context therefore
- * has whole batches and every cause. While it has some, the view waits:
+ * lacks (crdts/engine/engine.ts). Those include its causes and the rest of its batch. A store without causal context
+ * therefore has whole batches and every cause. While it has some, the view waits:
  *
  *     whole ──causal context──▶ waiting ──no progress──▶ loading ──no progress──▶ whole; the missing dots are abandoned
  *       ▲                          │                        │
  *       └───────no causal context──┴────────────────────────┘
  *
- * A loading view shows everything as it arrives. An abandoned dot delays nothing, because its only holder may be gone.
- * If it does arrive, the view is loading again until the rest has too.
+ * A loading view shows everything as it arrives. An abandoned dot delays nothing, because the only replica that had it
+ * may be gone. If it does arrive, the view is loading again until the rest has too.
  *
  * Progress is measured against the dots that were missing when the wait began. So a long catch-up keeps the view
  * waiting, but traffic that keeps adding causal context does not.

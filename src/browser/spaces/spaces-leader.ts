@@ -43,7 +43,7 @@ export interface SpacesLeaderParts {
   readonly callRoll: () => void;
 }
 
-interface Holder {
+interface TabSpaces {
   /** Releases each space that the tab has open. */
   readonly spaces: Map<string, () => void>;
   missedCount: number;
@@ -52,7 +52,7 @@ interface Holder {
 export class SpacesLeader {
   readonly device: DeviceSpaces<LedCopy>;
   readonly #parts: SpacesLeaderParts;
-  readonly #holders = new Map<string, Holder>();
+  readonly #byTab = new Map<string, TabSpaces>();
   readonly #homeUploads: Uploads;
   readonly #network: SharedNetwork;
   readonly #home: DeviceHome;
@@ -160,8 +160,8 @@ export class SpacesLeader {
   }
 
   #callRoll(): void {
-    for (const [tab, holder] of this.#holders) if (holder.missedCount++ >= MISSED_MAX) this.keep(tab, []);
-    if (this.#holders.size > 0) this.#parts.callRoll();
+    for (const [tab, ofTab] of this.#byTab) if (ofTab.missedCount++ >= MISSED_MAX) this.keep(tab, []);
+    if (this.#byTab.size > 0) this.#parts.callRoll();
   }
 
   /** Resolves when `DeviceSpaces.status` includes every stored file, and the writes that closed tabs have left. */
@@ -193,24 +193,24 @@ export class SpacesLeader {
   /** Resolves when the space is loaded. It stays loaded until the tab calls `keep` without it, or is gone. */
   async open(tab: string, space: string): Promise<void> {
     const { release } = await this.device.retain(space);
-    const holder = this.#holders.get(tab) ?? { spaces: new Map(), missedCount: 0 };
-    this.#holders.set(tab, holder);
-    holder.spaces.get(space)?.();
-    holder.spaces.set(space, release);
+    const ofTab = this.#byTab.get(tab) ?? { spaces: new Map(), missedCount: 0 };
+    this.#byTab.set(tab, ofTab);
+    ofTab.spaces.get(space)?.();
+    ofTab.spaces.set(space, release);
   }
 
   /** Releases the tab's other spaces. Returns those of `spaces` that it must `open`. */
   keep(tab: string, spaces: readonly string[]): string[] {
-    const holder = this.#holders.get(tab);
-    if (holder === undefined) return [...spaces];
-    holder.missedCount = 0;
-    for (const [space, release] of holder.spaces) {
+    const ofTab = this.#byTab.get(tab);
+    if (ofTab === undefined) return [...spaces];
+    ofTab.missedCount = 0;
+    for (const [space, release] of ofTab.spaces) {
       if (spaces.includes(space)) continue;
-      holder.spaces.delete(space);
+      ofTab.spaces.delete(space);
       release();
     }
-    if (holder.spaces.size === 0) this.#holders.delete(tab);
-    return spaces.filter((space) => !holder.spaces.has(space));
+    if (ofTab.spaces.size === 0) this.#byTab.delete(tab);
+    return spaces.filter((space) => !ofTab.spaces.has(space));
   }
 
   async list(): Promise<DeviceSpace[]> {

@@ -2,7 +2,7 @@
 const INSPECT = Symbol.for('nodejs.util.inspect.custom');
 
 /** Hides an object's secrets from property enumeration and printing. */
-export function hide(holder: object, name: string): void {
-  for (const property of Object.keys(holder)) Object.defineProperty(holder, property, { enumerable: false });
-  Object.defineProperty(holder, INSPECT, { value: () => `${name}(hidden)` });
+export function hide(target: object, name: string): void {
+  for (const property of Object.keys(target)) Object.defineProperty(target, property, { enumerable: false });
+  Object.defineProperty(target, INSPECT, { value: () => `${name}(hidden)` });
 }

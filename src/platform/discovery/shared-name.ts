@@ -61,7 +61,7 @@ const GOODBYE_MS = 500;
 /** An IPv6 socket cannot send for a second or two after its interface comes up, so it is soon reopened. */
 const RETRY6_MS = 3_000;
 
-export interface NameHolders {
+export interface NameMembers {
   /** False while this member cannot serve pages. */
   readonly isServing: boolean;
   /** The addresses at which this member listens. */
@@ -114,7 +114,7 @@ export class SharedName {
   readonly #port: number;
   readonly #timers: Timers;
   readonly #open: typeof openSocket;
-  #holders: NameHolders = { isServing: false, own: [], alive: [], known: new Set() };
+  #members: NameMembers = { isServing: false, own: [], alive: [], known: new Set() };
   #interfaces: Interface[] = [];
   /** When each foreign address was last heard. */
   readonly #conflicts = new Map<string, number>();
@@ -134,7 +134,7 @@ export class SharedName {
   get status(): NameStatus {
     const failures = this.#interfaces.flatMap(({ address, error }) => (error ? [socketFailureOf(address, error)] : []));
     // A member that is joining hears the others before it knows their addresses.
-    const { isServing, known } = this.#holders;
+    const { isServing, known } = this.#members;
     return {
       isAnswering: this.#interfaces.some(({ answers }) => answers.length > 0),
       conflicts: [...this.#conflicts.keys()].filter((address) => isServing && !known.has(address)).toSorted(),
@@ -143,11 +143,11 @@ export class SharedName {
   }
 
   /** Call it regularly, and not after `stop`. It also reopens sockets that have failed. */
-  update(holders: NameHolders): void {
-    this.#holders = holders;
+  update(members: NameMembers): void {
+    this.#members = members;
     const nowMs = this.#timers.now();
     const before = this.#interfaces;
-    this.#interfaces = holders.own.map((own) => {
+    this.#interfaces = members.own.map((own) => {
       const kept = before.find(({ address, subnet }) => address === own.address && subnet === own.subnet);
       return kept !== undefined && (kept.error === null || nowMs < kept.retryMs) ? kept : this.#openAt(own);
     });
@@ -198,7 +198,7 @@ export class SharedName {
 
   /** Opens or closes the IPv6 socket, because IPv6 can come and go while the IPv4 address stays. */
   #updateIPv6(entry: Interface, nowMs: number): void {
-    const link = this.#holders.links6?.get(entry.address);
+    const link = this.#members.links6?.get(entry.address);
     if (entry.ipv6?.index === link?.index) return;
     dropIPv6(entry);
     if (link === undefined || nowMs < entry.retry6Ms) return;
@@ -223,12 +223,12 @@ export class SharedName {
     this.#unicasts.clear();
     this.#unicastCount = 0;
     for (const [address, heardMs] of this.#conflicts)
-      if (nowMs - heardMs > CONFLICT_MS || this.#holders.known.has(address)) this.#conflicts.delete(address);
+      if (nowMs - heardMs > CONFLICT_MS || this.#members.known.has(address)) this.#conflicts.delete(address);
     for (const each of this.#interfaces) if (each.error === null) this.#advance(each, nowMs);
   }
 
   #advance(entry: Interface, nowMs: number): void {
-    if (!this.#holders.isServing) return this.#withdraw(entry, () => {});
+    if (!this.#members.isServing) return this.#withdraw(entry, () => {});
     const hasConflict = this.#conflicts.size > 0;
     const isProbing = entry.probeCount < PROBE_COUNT;
     if (isProbing || nowMs - entry.queriedMs >= QUERY_MS[hasConflict ? 'conflict' : 'clear']) {
@@ -237,7 +237,7 @@ export class SharedName {
     }
     if (isProbing) return void entry.probeCount++;
     if (hasConflict && entry.answers.length === 0) return;
-    const others = this.#holders.alive.filter((address) => isInSubnet(address, entry.subnet)).toSorted();
+    const others = this.#members.alive.filter((address) => isInSubnet(address, entry.subnet)).toSorted();
     const answers = [...new Set([entry.address, ...others])].slice(0, ANSWERS_MAX);
     if (answers.join() !== entry.answers.join()) entry.dueCount = ANNOUNCEMENT_COUNT;
     entry.answers = answers;
@@ -294,7 +294,7 @@ export class SharedName {
   /** Every socket receives the packets of all interfaces, so only the sender's address tells where one arrived. */
   #isAt(entry: Interface, { address }: Sender): boolean {
     if (isIPv4(address)) return isInSubnet(address, entry.subnet);
-    const link = this.#holders.links6?.get(entry.address);
+    const link = this.#members.links6?.get(entry.address);
     return link !== undefined && isOnLink6(address, link);
   }
 
@@ -319,7 +319,7 @@ export class SharedName {
   #onResponse(packet: unknown): void {
     for (const { type, name, ttl, data } of recordsOf(packet)) {
       if (type !== 'A' || name.toLowerCase() !== this.#name || typeof data !== 'string' || !isIPv4(data)) continue;
-      if (this.#holders.known.has(data)) continue;
+      if (this.#members.known.has(data)) continue;
       if (ttl === 0) this.#conflicts.delete(data);
       else if (this.#conflicts.has(data) || this.#conflicts.size < CONFLICTS_MAX)
         this.#conflicts.set(data, this.#timers.now());

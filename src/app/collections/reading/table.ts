@@ -54,7 +54,7 @@ export class Table {
     this.#lent.delete(id);
     if (!this.#rows.has(id)) this.readings.forget(id);
   });
-  #holderCount = 0;
+  #retainCount = 0;
   #release = (): void => {};
 
   constructor(hub: Hub, definition: Definition) {
@@ -159,8 +159,8 @@ export class Table {
   }
 
   #hold(): () => void {
-    if (this.#holderCount++ === 0) this.#release = this.#cursor.follow(() => this.#cursor.pull(this.#apply));
-    return () => void (--this.#holderCount === 0 && this.#release());
+    if (this.#retainCount++ === 0) this.#release = this.#cursor.follow(() => this.#cursor.pull(this.#apply));
+    return () => void (--this.#retainCount === 0 && this.#release());
   }
 
   readonly #apply = (paths: ReadonlySet<Path> | null): void => {

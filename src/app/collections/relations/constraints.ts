@@ -25,14 +25,14 @@ export function checkEdits(parts: Parts, kind: 'insert' | 'update', id: string, 
     const written = writtenValues(definition, group, kind, edits);
     const [field] = Object.keys(written);
     if (field === undefined || issues.some((issue) => issue.field === field)) continue;
-    const holder = holderOf(parts, group, id, written);
-    if (holder !== undefined) issues.push(takenIssue(group, field, holder.isHidden));
+    const claimant = claimantOf(parts, group, id, written);
+    if (claimant !== undefined) issues.push(takenIssue(group, field, claimant.isHidden));
   }
   if (issues.length > 0 && (kind === 'insert' || parts.table.exists(id))) throw invalidRow(definition, issues);
 }
 
 /** Returns another row that has the values. */
-function holderOf({ table, indexes }: Parts, group: Group, id: string, written: Values): StoredRow | undefined {
+function claimantOf({ table, indexes }: Parts, group: Group, id: string, written: Values): StoredRow | undefined {
   const lookup = indexes.lookupOfGroup(group);
   const isWhole = group.every((name) => Object.hasOwn(written, name));
   const values = isWhole ? written : { ...lookup.valuesOf(id), ...written };

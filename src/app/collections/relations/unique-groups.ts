@@ -29,8 +29,8 @@ export const valuesIn = (group: Group, row: Values): Values =>
 
 /** `field` is one that the refused write changes, so that a form can show the issue at that input. */
 export function takenIssue(group: Group, field: string, isInTrash = false): Issue {
-  const holder = isInTrash ? 'a row in the trash' : 'another row';
-  return { field, message: `${holder} has ${group.length === 1 ? 'this value' : `the same ${group.join(' and ')}`}` };
+  const claimant = isInTrash ? 'a row in the trash' : 'another row';
+  return { field, message: `${claimant} has ${group.length === 1 ? 'this value' : `the same ${group.join(' and ')}`}` };
 }
 
 /** Returns what a register shows after the edits, if they write it. */

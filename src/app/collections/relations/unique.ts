@@ -24,7 +24,7 @@ export interface Duplicate<R> {
 }
 
 /** Returns the rows that show the values of a group, the winner first. Throws `InvalidOption`. */
-export function holdersOf({ table, indexes }: Parts, values: Values): AnyRow[] {
+export function claimantsOf({ table, indexes }: Parts, values: Values): AnyRow[] {
   const group = groupOf(table.definition, values);
   const ids = isClaim(group, values) ? indexes.lookupOfGroup(group).idsMatching([values]).sort(compareRaw) : [];
   return ids.flatMap((id) => table.current(id)?.row ?? []).filter((row) => isClaim(group, row));
@@ -57,19 +57,19 @@ export function liveDuplicates(parts: Parts): Live<readonly Duplicate<AnyRow>[]>
 function liveSharers({ table, indexes }: Parts, group: Group): Live<string[][]> {
   const plan = claimsPlan(table.definition, group);
   const keys = new Map<string, string>();
-  const holders = new Map<string, Set<string>>();
+  const claimants = new Map<string, Set<string>>();
   const shared = new Set<Set<string>>();
   return following(table, plan, indexes.finderOf(plan, 'ids'), {
-    reset: () => [keys, holders, shared].forEach((each) => each.clear()),
+    reset: () => [keys, claimants, shared].forEach((each) => each.clear()),
     onRow(id, row) {
-      const before = holders.get(keys.get(id) ?? '');
+      const before = claimants.get(keys.get(id) ?? '');
       if (before?.delete(id) && before.size < 2) shared.delete(before);
-      if (before?.size === 0) holders.delete(keys.get(id)!);
+      if (before?.size === 0) claimants.delete(keys.get(id)!);
       if (row === undefined) return void keys.delete(id);
       const key = keyIn(group, row);
-      const after = (holders.get(key) ?? new Set<string>()).add(id);
+      const after = (claimants.get(key) ?? new Set<string>()).add(id);
       keys.set(id, key);
-      holders.set(key, after);
+      claimants.set(key, after);
       if (after.size > 1) shared.add(after);
     },
     result: () => Array.from(shared, (ids) => [...ids].sort(compareRaw)).sort(([a], [b]) => compareRaw(a, b)),

@@ -115,7 +115,7 @@ export class RemoteCollection<F extends Fields> extends Opaque {
     ): Promise<Row<F> | undefined>;
   } = async (by: string | Partial<Row<F>>, second?: unknown, third?: ListOptions) => {
     const [values, options] = typeof by === 'string' ? [{ [by]: second }, third] : [by, second as ListOptions];
-    const [row] = await this.#relations(options).holdersOf(this.definition, values);
+    const [row] = await this.#relations(options).claimantsOf(this.definition, values);
     return row as Row<F> | undefined;
   };
 

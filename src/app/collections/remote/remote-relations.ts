@@ -88,7 +88,7 @@ export class RemoteRelations {
   }
 
   /** Returns the rows that show the values of a group, the winner first. Throws `InvalidOption`. */
-  async holdersOf(definition: Definition, values: Values, table = this.#tableOf(definition)): Promise<AnyRow[]> {
+  async claimantsOf(definition: Definition, values: Values, table = this.#tableOf(definition)): Promise<AnyRow[]> {
     const group = groupOf(definition, values);
     if (!isClaim(group, values)) return [];
     const plan = group
@@ -138,9 +138,9 @@ export class RemoteRelations {
       const written = writtenValues(definition, group, kind, edits);
       const [field] = Object.keys(written);
       if (field === undefined || issues.some((issue) => issue.field === field)) continue;
-      const holder = await this.#holderOf(definition, group, id, written, before);
-      if (holder === undefined) continue;
-      const isHidden = await this.#tableOf(definition).isHidden(this.#rows, holder, this.#options);
+      const claimant = await this.#claimantOf(definition, group, id, written, before);
+      if (claimant === undefined) continue;
+      const isHidden = await this.#tableOf(definition).isHidden(this.#rows, claimant, this.#options);
       issues.push(takenIssue(group, field, isHidden));
     }
     if (issues.length > 0) throw invalidRow(definition, issues);
@@ -172,7 +172,7 @@ export class RemoteRelations {
   }
 
   /** Returns the id of another row that has the values. */
-  async #holderOf(
+  async #claimantOf(
     definition: Definition,
     group: Group,
     id: string,
@@ -195,8 +195,8 @@ export class RemoteRelations {
     if (claimant !== undefined) return claimant;
     // The batch gives these rows only some of the values. They may have the others already.
     const updated = rivals.length === 0 ? [] : await ifReadable(table.several(this.#rows, rivals, this.#options));
-    const holders = await ifReadable(this.holdersOf(definition, values, table));
-    return [...(updated ?? []), ...(holders ?? [])].find(
+    const claimants = await ifReadable(this.claimantsOf(definition, values, table));
+    return [...(updated ?? []), ...(claimants ?? [])].find(
       (row) => row.id !== id && agrees({ ...valuesIn(group, row), ...pending.get(row.id) }),
     )?.id;
   }

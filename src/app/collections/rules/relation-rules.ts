@@ -202,9 +202,9 @@ export function checkUnique(row: ProposedRow, after: AnyRow, { reader }: Propose
   const issues = definition.uniques.flatMap((group) => {
     const changed = group.find((name) => before === null || !isSame(before.row[name], after[name]));
     if (changed === undefined || !isClaim(group, after)) return [];
-    const holders = storedRowsWith(reader.after, definition, valuesIn(group, after));
-    const holder = holders.find(({ id }) => id !== row.id);
-    return holder ? [takenIssue(group, changed, isHiddenByTrash(reader, definition, holder.id))] : [];
+    const claimants = storedRowsWith(reader.after, definition, valuesIn(group, after));
+    const claimant = claimants.find(({ id }) => id !== row.id);
+    return claimant ? [takenIssue(group, changed, isHiddenByTrash(reader, definition, claimant.id))] : [];
   });
   return issues.length === 0 || `Invalid row for ${definition.name}: ${describe(issues)}.`;
 }

@@ -13,8 +13,8 @@
  * so that it could have made the same writes itself.
  *
  * Limitation: a dishonest leaf can keep writing under an id that it has handed back. Its dots then collide with those
- * of the next holder, and some replicas lose the next holder's writes. This can happen only between leaves with the
- * same token or user, or in a cluster without a key.
+ * of the next leaf that gets the id, and some replicas lose that leaf's writes. This can happen only between leaves
+ * with the same token or user, or in a cluster without a key.
  */
 import { hex, unhex } from '../../protocol/terms.ts';
 import { fromByteString, toByteString } from '../../../../crdts/encoding/bytes.ts';
@@ -37,8 +37,8 @@ export interface ReturnedId extends WriterId {
 function kindOf(link: Link): string {
   const grant = link.rights?.grant;
   // A user gets a new token on each visit, so user tokens are compared by their user and rights.
-  const holder = grant?.user === undefined ? grant?.id : [grant.user, grant.prefixes, grant.writable];
-  const kind = kinds.get(link) ?? JSON.stringify([holder, link.info?.interests]);
+  const identity = grant?.user === undefined ? grant?.id : [grant.user, grant.prefixes, grant.writable];
+  const kind = kinds.get(link) ?? JSON.stringify([identity, link.info?.interests]);
   kinds.set(link, kind);
   return kind;
 }
@@ -91,7 +91,8 @@ export class WriterIds {
     // Its node may have begun another run, elsewhere.
     if (runs.at(-1)?.actor !== writerId.actor) return;
     if (offered !== null) return this.#keep(offered);
-    // The next holder would continue only the newest run, and no leaf would complete rounds for the earlier ones.
+    // The next leaf with this id would continue only the newest run, and no leaf would complete rounds for the earlier
+    // ones.
     if (message.isFree && runs.length > 1) return;
     // ⚑ whole-seat
     if (link.peer.ahead.isEmpty) this.#keep({ ...writerId, kind: message.isFree ? kindOf(link) : null });

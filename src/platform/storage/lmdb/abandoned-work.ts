@@ -32,7 +32,7 @@ export async function removeCompaction(dir: string): Promise<void> {
 
 /**
  * Removes what killed compactions have left in a store, and in a leaf's spaces, which it may never open again. Returns
- * true if the store itself had a copy. Its next lock can then no longer tell that the last holder crashed.
+ * true if the store itself had a copy. Its next lock can then no longer tell that the last lock holder crashed.
  */
 export async function removeCompactions(dir: string): Promise<boolean> {
   const stores = [dir, ...readableSpaces(dir)].filter((store) => existsSync(join(store, WORK_DIR)));

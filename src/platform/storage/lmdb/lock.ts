@@ -1,5 +1,5 @@
 /**
- * Allows one writer per directory, with a lock that the operating system releases however its holder exits.
+ * Allows one writer per directory, with a lock that the operating system releases however the lock holder exits.
  *
  * Two processes writing one store would use the same dots for different events, so the second must be rejected. But a
  * process killed by SIGKILL or by running out of memory must not leave the store locked. Node has no `flock`. A pid
@@ -10,14 +10,15 @@
  * To take the lock, a process listens under a temporary name and renames the socket to `writer-PID-NONCE.lock`. It then
  * connects to every other such socket. If one accepts, its process holds the lock and this one withdraws. If one
  * refuses, its process is dead and the file is removed.
- *   - There are never two holders. Each process listens under its final name before it checks, so the later one sees
+ *   - There are never two lock holders. Each process listens under its final name before it checks, so the later one
+ *   sees
  *     the earlier one.
  *   - Removal is safe. Names are never reused, and a socket is already listening when it gets its final name, so a
- *     refused connection means that its holder is gone.
+ *     refused connection means that the lock holder is gone.
  *   - Two processes that start at the same moment may both be rejected.
  *
- * On Windows the lock is a named pipe, which is unique and disappears with its process. The holder also keeps an empty
- * file under the socket's name, so that the next one can tell whether it crashed.
+ * On Windows the lock is a named pipe, which is unique and disappears with its process. The lock holder also keeps an
+ * empty file under the socket's name, so that the next one can tell whether it crashed.
  *
  * Limitation: a store needs a file system that supports socket files. On a file system shared by several machines, the
  * lock works only within each machine. LMDB maps its file into memory and does not support those file systems either.
@@ -34,7 +35,7 @@ import { isFull } from '../disk-space.ts';
 import { storageFull } from '../storage-errors.ts';
 
 export interface DirectoryLock {
-  /** True if the previous holder was killed or its machine stopped. */
+  /** True if the previous lock holder was killed or its machine stopped. */
   readonly isAfterCrash: boolean;
   /** Releases the lock. Idempotent. */
   release(): Promise<void>;
@@ -111,7 +112,7 @@ async function lockBySocket(home: string): Promise<DirectoryLock> {
   }
 }
 
-/** Throws if another process holds the lock. Returns true if a previous holder died without releasing it. */
+/** Throws if another process holds the lock. Returns true if a previous lock holder died without releasing it. */
 async function refuseOthers(home: string, near: string, own: string): Promise<boolean> {
   let hasDead = false;
   for (const other of readdirSync(home)) {
@@ -180,7 +181,7 @@ function stop(server: Server): Promise<void> {
 
 /**
  * Whether a process is listening at `path`. Only a refused connection, a missing file or a plain file (from Windows)
- * counts as no, so the holder keeps the lock in case of doubt.
+ * counts as no, so the lock stays held in case of doubt.
  */
 function isAnswered(path: string): Promise<boolean> {
   return new Promise((resolve) => {

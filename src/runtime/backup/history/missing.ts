@@ -69,7 +69,7 @@ export function survives(path: Path, before: readonly Entry[], read: Read): bool
   if (!isPresent(path, before, 0) || !isPresent(path, now, 0)) return false;
   if (before === now || typeOf(path) !== 'counter') return true;
   const { counted } = spansOf(before);
-  return counted.length === 0 || counted.some(holderOf(additionsIn(now, read)));
+  return counted.length === 0 || counted.some(containedIn(additionsIn(now, read)));
 }
 
 /** Whether the counter or stock that `before` belongs to has begun again, so that restoring it adds two amounts. */
@@ -79,7 +79,7 @@ export function hasBegunAgain(path: Path, before: readonly Entry[], live: Record
   if (typeOf(path) !== 'counter') return false;
   // Compensating values do not count here. A counter of which they explain only a part gets the rest twice.
   const [had, has] = [spansOf(before).counted, spansOf(live.entries(path)).counted];
-  return had.length > 0 && has.length > 0 && !had.some(holderOf(has));
+  return had.length > 0 && has.length > 0 && !had.some(containedIn(has));
 }
 
 /**
@@ -158,12 +158,12 @@ function counterEdits(path: Path, before: readonly Entry[], read: Read): Edit[] 
   const now = read(path);
   const { counted, cancelled } = spansOf(before);
   if (counted.length === 0) return isPresent(path, now, 0) ? [] : restoreCounter(path, before);
-  const isHeld = holderOf(additionsIn(now, read));
+  const isHeld = containedIn(additionsIn(now, read));
   return restoreSpans(path, { counted: counted.filter((span) => !isHeld(span)), cancelled });
 }
 
 /** Returns a function that tells whether one of the `held` spans has all additions of a span. */
-function holderOf(held: readonly Span[]): (span: Span) => boolean {
+function containedIn(held: readonly Span[]): (span: Span) => boolean {
   const byTotal = new Map<string, Span[]>();
   for (const span of held) byTotal.set(totalOf(span), [...(byTotal.get(totalOf(span)) ?? []), span]);
   return (span) => byTotal.get(totalOf(span))?.some(([, , , from, to]) => from <= span[3] && span[4] <= to) === true;

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { type Interfaces, lanAddressesOf, links6Of } from '../../../../src/platform/discovery/addresses.ts';
 import type { ResponderEvents, Sender } from '../../../../src/platform/discovery/responder.ts';
-import { type NameHolders, SharedName } from '../../../../src/platform/discovery/shared-name.ts';
+import { type NameMembers, SharedName } from '../../../../src/platform/discovery/shared-name.ts';
 import { FakeTimers } from '../../../support/fake-timers.ts';
 
 const NAME = 'shop.local';
@@ -16,7 +16,7 @@ interface Packet {
   readonly additionals?: readonly { readonly type: string }[];
 }
 
-function start(first: Partial<NameHolders> = {}) {
+function start(first: Partial<NameMembers> = {}) {
   const timers = new FakeTimers();
   const sockets = new Map<string, ResponderEvents>();
   const responses: { at: string; to: Sender | null; packet: Packet }[] = [];
@@ -35,7 +35,7 @@ function start(first: Partial<NameHolders> = {}) {
     },
   });
   const known = new Set([WIRE.address, WIFI.address, ...ALIVE]);
-  const update = (changes: Partial<NameHolders>): void =>
+  const update = (changes: Partial<NameMembers>): void =>
     name.update({ isServing: true, own: [WIRE, WIFI], alive: ALIVE, known, ...changes });
   update(first);
   return {

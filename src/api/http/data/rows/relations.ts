@@ -172,9 +172,9 @@ export class RowRelations {
       const others = [this.#claims.get(claim) ?? id, ...(this.candidates(collection, group, signature) ?? [])];
       const rival = others.find(isRival);
       if (rival === undefined) continue;
-      const holder = this.hiddenAs({ collection, id: rival }) === 'trashed' ? 'a row in the trash' : 'another row';
+      const claimant = this.hiddenAs({ collection, id: rival }) === 'trashed' ? 'a row in the trash' : 'another row';
       const names = group.map(({ description }) => description.name);
-      const message = `${holder} has ${names.length === 1 ? 'this value' : `the same ${names.join(' and ')}`}`;
+      const message = `${claimant} has ${names.length === 1 ? 'this value' : `the same ${names.join(' and ')}`}`;
       issues.push({ field: names[0]!, message });
     }
     if (issues.length === 0) for (const claim of claims) this.#claims.set(claim, id);
