@@ -1,5 +1,5 @@
 /**
- * Pages through a listing in both directions. A position is one cursor and a direction, so every page costs one
+ * Pages through a listing in both directions. A position is one cursor and a direction, so every result page costs one
  * request, however far into the listing it is.
  */
 import type { Page } from '../../api/client/index.ts';

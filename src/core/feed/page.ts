@@ -1,11 +1,12 @@
 /**
- * Reads the next changes of one space for a feed. It keeps no state: the mark says where to continue, on any copy.
+ * Reads the next changes of one space for a feed, as one result page. It keeps no state: the mark says where to
+ * continue, on any copy.
  *
  *     no mark ──▶ listing ──▶ walking ──a missed tombstone may be gone──▶ listing
  *
- * A *walk* looks up the events after the mark's position in the dot index, and delivers their keys. A *listing* delivers
- * all keys in order. Its position is the clock at its start, so the walk after it finds what changed meanwhile.
- * replica/data/feed.ts does the same for a watch, record by record and in one process.
+ * A *walk* looks up the events after the mark's position in the dot index, and delivers their keys. A *listing*
+ * delivers all keys in order. Its position is the clock at its start, so the walk after it finds what changed
+ * meanwhile. replica/data/feed.ts does the same for a watch, record by record and in one process.
  */
 import { Clock } from '../../../crdts/causality/clock.ts';
 import type { Engine } from '../../../crdts/engine/engine.ts';

@@ -15,7 +15,7 @@ import type { Entry } from '../../../crdts/records/record.ts';
 import { counterValue } from '../../../crdts/types/counter.ts';
 import { plainNumber } from './reading.ts';
 import type { Differences, DifferingDot, DifferingRecord, PageOptions } from './reports.ts';
-import { type ReadRecord, readRecords } from './dot-page.ts';
+import { type ReadRecord, readRecords } from './dot-records.ts';
 import { reportedPayloadOf } from './explain.ts';
 import { dotOfToken, dotToken, LIMIT_DEFAULT, pathToken, placeOf, ValueBudget, VALUES_BYTES } from './place.ts';
 import { namedDot, type Subject } from './subject.ts';

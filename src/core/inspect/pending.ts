@@ -6,7 +6,7 @@ import type { Wait } from '../sync/tombstones/tombstones.ts';
 import type { MayWrite } from '../sync/tombstones/reset-tombstones.ts';
 import { unreachable } from '../protocol/unreachable.ts';
 import type { PageOptions, PendingDelete, PendingDeletes, WaitsFor } from './reports.ts';
-import { type ReadRecord, readRecords } from './dot-page.ts';
+import { type ReadRecord, readRecords } from './dot-records.ts';
 import { dotOfToken, dotToken, LIMIT_DEFAULT, placeOf, ValueBudget, VALUES_BYTES } from './place.ts';
 import { duration, nameOf, namedDot, namesOfNode, shortId, type Subject, writerOf } from './subject.ts';
 

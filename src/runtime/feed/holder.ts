@@ -1,5 +1,5 @@
 /**
- * Reads a feed's pages from the copies on this member, for a session here or on another member (tunnel.ts).
+ * Reads a feed's result pages from the copies on this member, for a session here or on another member (tunnel.ts).
  *
  * Two rules keep a key from going back to an older state, whichever copies are read:
  *

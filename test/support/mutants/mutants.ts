@@ -293,8 +293,8 @@ export const MUTANTS: readonly Mutant[] = [
     patches: [
       patch(
         'src/core/sync/tombstones/tombstones.ts',
-        '      this.#askStable(page);\n      return false;',
-        "      for (const tombstone of page) this.dropIfFree(tombstone, 'confirmed');\n      return false;",
+        '      this.#askStable(slice);\n      return false;',
+        "      for (const tombstone of slice) this.dropIfFree(tombstone, 'confirmed');\n      return false;",
       ),
     ],
   },

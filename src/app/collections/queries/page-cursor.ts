@@ -1,5 +1,5 @@
 /**
- * Pages, and the cursors between them. A cursor holds the values by which the last row of a page was sorted. It
+ * Result pages, and the cursors between them. A cursor holds the values by which the last row of a page was sorted. It
  * therefore stays valid when that row changes or goes, and on every device. It is safe in a URL, but not secret.
  */
 import { isSameArray } from '../../live/sharing.ts';

@@ -24,11 +24,11 @@ import { encodeClock } from '../clocks/wire-clock.ts';
 const SWEEPS_BETWEEN_QUESTIONS = 32;
 
 export class StableTombstones implements Collector {
-  /** The members whose clock is unknown or lacks a tombstone of the last page. */
+  /** The members whose clock is unknown or lacks a tombstone of the last slice. */
   blockedBy: readonly string[] = [];
   readonly #core: Core;
   readonly #tombstones: Tombstones;
-  /** The wide records whose tombstones the current pass has examined. Later pages skip them. */
+  /** The wide records whose tombstones the current pass has examined. Later slices skip them. */
   readonly #swept = new Set<Path>();
   /** The wide records that still held a tombstone when a peer asked since the last sweep. */
   readonly #asked = new Set<Path>();
@@ -41,10 +41,10 @@ export class StableTombstones implements Collector {
     this.#tombstones = tombstones;
   }
 
-  collect(part: readonly Dot[], { isPassStart, isPageStart }: PartPlace, now: Now): TombstoneTally {
+  collect(part: readonly Dot[], { isPassStart, isSliceStart }: PartPlace, now: Now): TombstoneTally {
     const { engine } = this.#core;
     const tombstones = this.#tombstones;
-    if (isPageStart) this.#beginPage();
+    if (isSliceStart) this.#beginSlice();
     if (isPassStart) this.#swept.clear();
     const others = part.length === 0 && this.blockedBy.length === 0 ? [] : tombstones.others();
     const blocking = others.filter(
@@ -74,7 +74,7 @@ export class StableTombstones implements Collector {
     return { kept: part.length - droppedCount, blocked: blockedCount };
   }
 
-  #beginPage(): void {
+  #beginSlice(): void {
     this.blockedBy = [];
     this.#asked.clear();
     if (this.#sweeps++ % SWEEPS_BETWEEN_QUESTIONS === 0) this.#questions.clear();

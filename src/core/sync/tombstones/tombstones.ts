@@ -28,7 +28,7 @@ import type { PeerClock } from '../clocks/peer-clock.ts';
 
 /** Tombstones examined per sweep. The next sweep continues from there. */
 const TOMBSTONES_A_SWEEP = 500;
-/** A member examines a page in parts of this size. Dropping a tombstone costs about as much as a write. */
+/** A member examines a slice in parts of this size. Dropping a tombstone costs about as much as a write. */
 const TOMBSTONES_A_TURN = 50;
 /** Tombstones handled per `ask-stable` or `stable` message. Versions with larger sweeps ask about this many. */
 const TOMBSTONES_A_QUESTION = 1_000;
@@ -73,12 +73,12 @@ export interface TombstoneTally {
 
 const NO_TOMBSTONES: TombstoneTally = { kept: 0, blocked: 0 };
 
-const NEW_PAGE = { examinedCount: 0, hasDropped: false };
+const NEW_SLICE = { examinedCount: 0, hasDropped: false };
 
-/** A *pass* over all tombstones has one *page* per sweep, and a page has one *part* per turn. */
+/** A *pass* over all tombstones has one *slice* per sweep, and a slice has one *part* per turn. */
 export interface PartPlace {
   readonly isPassStart: boolean;
-  readonly isPageStart: boolean;
+  readonly isSliceStart: boolean;
 }
 
 /** Decides from the members' clocks which tombstones are stable (stable-tombstones.ts). */
@@ -98,7 +98,7 @@ export class Tombstones {
   /** The last known clock of each member that was ever connected in this run. */
   readonly #members = new Map<string, PeerClock>();
   #after: Dot | undefined;
-  #page = NEW_PAGE;
+  #slice = NEW_SLICE;
   /** While `#dropping` runs: whether a feed has yet to deliver each tombstone, by name. */
   #unread: ReadonlyMap<string, boolean | undefined> | null = null;
   /** The record that was read last. Loops take the dots of one record together, and so read it once. */
@@ -117,38 +117,38 @@ export class Tombstones {
     if (link.info?.role === 'member') this.chooseClock(link.info.node);
   }
 
-  /** True if `sweep` has examined only a part of its page. It should then be called again in the next turn. */
+  /** True if `sweep` has examined only a part of its slice. It should then be called again in the next turn. */
   get isSweeping(): boolean {
-    return this.#page.examinedCount > 0;
+    return this.#slice.examinedCount > 0;
   }
 
   /**
-   * Examines the next part of a page of tombstones and drops those that may go. A leaf asks a member about a whole page
-   * instead. Returns true if some of the page were dropped and more remain, in which case the next page should follow
-   * soon.
+   * Examines the next part of a slice of tombstones and drops those that may go. A leaf asks a member about a whole
+   * slice instead. Returns true if some of the slice were dropped and more remain, in which case the next slice should
+   * follow soon.
    */
   sweep(now: Now): boolean {
     const { collector } = this;
     const isPassStart = this.#after === undefined;
-    const before = this.#page;
-    // A corrupt record ends the page.
-    this.#page = NEW_PAGE;
+    const before = this.#slice;
+    // A corrupt record ends the slice.
+    this.#slice = NEW_SLICE;
     this.#last = null;
     this.marks.listen();
     const limit = collector === undefined ? TOMBSTONES_A_SWEEP : TOMBSTONES_A_TURN;
-    const page = this.#core.engine.tombstones(limit, this.#after);
-    this.#after = page.length < limit ? undefined : page.at(-1);
+    const slice = this.#core.engine.tombstones(limit, this.#after);
+    this.#after = slice.length < limit ? undefined : slice.at(-1);
     if (collector === undefined) {
-      this.#count(page.length, 0);
-      this.#askStable(page);
+      this.#count(slice.length, 0);
+      this.#askStable(slice);
       return false;
     }
-    const start = { isPassStart, isPageStart: before === NEW_PAGE };
-    const { kept, blocked } = this.#dropping(page, () => collector.collect(page, start, now));
+    const start = { isPassStart, isSliceStart: before === NEW_SLICE };
+    const { kept, blocked } = this.#dropping(slice, () => collector.collect(slice, start, now));
     this.#count(kept, blocked);
     if (this.#after === undefined) return false;
     const [examinedCount, hasDropped] = [before.examinedCount + limit, before.hasDropped || kept < limit];
-    if (examinedCount < TOMBSTONES_A_SWEEP) this.#page = { examinedCount, hasDropped };
+    if (examinedCount < TOMBSTONES_A_SWEEP) this.#slice = { examinedCount, hasDropped };
     return hasDropped;
   }
 
@@ -162,7 +162,7 @@ export class Tombstones {
     }
   }
 
-  /** Adds one page to the counts. The last page ends the pass. */
+  /** Adds one slice to the counts. The last slice ends the pass. */
   #count(kept: number, blocked: number): void {
     this.#tally = { kept: this.#tally.kept + kept, blocked: this.#tally.blocked + blocked };
     if (this.#after !== undefined) return;

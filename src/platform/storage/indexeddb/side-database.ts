@@ -1,10 +1,10 @@
 /**
- * A page keeps files and agreed rows in *side databases*, beside the database of their store or space. Any tab creates one on
- * first use, and `destroy` and `drop` delete them together with the store's.
+ * A web page keeps files and agreed rows in *side databases*, beside the database of their store or space. Any tab
+ * creates one on first use, and `destroy` and `drop` delete them together with the store's.
  *
  * A tab may hear of that deletion late, and create a side database after it. Nothing would ever remove that one. So the
- * creator checks afterwards that the store still exists: either the deletion is yet to come and includes the new database, or
- * the creator deletes it.
+ * creator checks afterwards that the store still exists: either the deletion is yet to come and includes the new
+ * database, or the creator deletes it.
  */
 import { HearsayError } from '../../../../crdts/errors/error.ts';
 

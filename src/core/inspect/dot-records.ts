@@ -1,4 +1,6 @@
-/** Reads the records behind a page of dots. Each record is read once, however many of the dots it holds. */
+/**
+ * Reads the records behind the dots on one result page. Each record is read once, however many of the dots it holds.
+ */
 import type { HeldDot } from '../../../crdts/engine/engine.ts';
 import type { Path } from '../../../crdts/encoding/path.ts';
 import type { Entry, StoredRecord } from '../../../crdts/records/record.ts';
@@ -7,7 +9,7 @@ import type { ValueBudget } from './place.ts';
 export interface ReadRecord {
   readonly path: Path;
   readonly row: StoredRecord;
-  /** The row's entries that are on the page. */
+  /** The row's entries that are on the result page. */
   readonly entries: readonly Entry[];
 }
 
