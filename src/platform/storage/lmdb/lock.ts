@@ -11,8 +11,7 @@
  * connects to every other such socket. If one accepts, its process holds the lock and this one withdraws. If one
  * refuses, its process is dead and the file is removed.
  *   - There are never two lock holders. Each process listens under its final name before it checks, so the later one
- *   sees
- *     the earlier one.
+ *     sees the earlier one.
  *   - Removal is safe. Names are never reused, and a socket is already listening when it gets its final name, so a
  *     refused connection means that the lock holder is gone.
  *   - Two processes that start at the same moment may both be rejected.

@@ -3,7 +3,7 @@
  * commits, and is recovered completely or not at all. Its fields, with their sizes in bytes:
  *
  *     series  number  synced  length  checksum │ entries (packed-entries.ts)
- *     8    8       8       4       4        │
+ *     8       8       8       4       4        │
  *
  * `series` is a random id that a series of frames shares. The series starts with a writer's first frame and ends when
  * all its frames are checkpointed (copied) into LMDB. After a crash, the next writer continues the same series. Files
