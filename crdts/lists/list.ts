@@ -69,8 +69,8 @@ export interface ItemsOptions {
 type Gap = readonly [left: string | null, right: string | null];
 
 /**
- * An ordered list. Runs of items that replicas insert concurrently at the same point do not interleave. An index refers
- * to the list as this replica currently sees it. To refer to an item across changes, use its id.
+ * An ordered list. Sequences of items that replicas insert concurrently at the same point do not interleave. An index
+ * refers to the list as this replica currently sees it. To refer to an item across changes, use its id.
  */
 export class ListHandle<W, T extends Storable<T>, Item extends ItemLike<T>> {
   protected readonly host: Host<W>;
@@ -332,19 +332,19 @@ export class ListHandle<W, T extends Storable<T>, Item extends ItemLike<T>> {
   #keepMoves(moved: readonly string[], deleted: ReadonlySet<string>): Edit[] {
     if (moved.length === 0) return [];
     const edits = moved.slice(DELETED_MOVES_MAX).flatMap((id) => this.#removeMove(id));
-    const note = (name: string, value: Value): number =>
+    const put = (name: string, value: Value): number =>
       edits.push(setRegister(registerIn(this.#order.to, name), value, 0));
     const [next] = this.#order.movesOf(RING);
-    let slot = typeof next === 'number' ? next >>> 0 : 0;
+    let ringIndex = typeof next === 'number' ? next >>> 0 : 0;
     for (const id of moved.slice(0, DELETED_MOVES_MAX)) {
-      const name = RING + (slot++ % DELETED_MOVES_MAX);
-      // Replicas that deleted concurrently have written to the same slot, so it may have several ids.
+      const name = RING + (ringIndex++ % DELETED_MOVES_MAX);
+      // Replicas that deleted concurrently have written to the same register, so it may have several ids.
       for (const old of this.#order.movesOf(name))
         if (typeof old === 'string' && isPosition(old) && !deleted.has(old) && !this.#order.has(old))
           edits.push(...this.#removeMove(old));
-      note(name, id);
+      put(name, id);
     }
-    note(RING, slot);
+    put(RING, ringIndex);
     return edits;
   }
 
