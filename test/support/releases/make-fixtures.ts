@@ -213,9 +213,10 @@ function someMessages(): { name: string; number: number; message: Message }[] {
     ['hello of a leaf', leaf],
     ['hello of a member that keeps stocks, after a merge', { ...hello, keepsStocks: true, generation: 37 }],
     [
-      'hello of a member that states its release',
-      { ...hello, restsWithMembers: true, offers: true, readsCompressedUploads: true, release: '0.6.0' },
+      'hello of a member with quiet links and offers',
+      { ...hello, restsWithMembers: true, offers: true, readsCompressedUploads: true },
     ],
+    ['ask that states the release', { type: 'ask', shard, clock: null, floors: null, release: '0.6.0' }],
     ['ask for nothing', { type: 'ask', shard, clock: null, floors: null }],
     ['ask for everything', { type: 'ask', shard, clock: none, floors: none }],
     [
