@@ -24,6 +24,9 @@ import type { Entry, StoredRecord } from '../../../crdts/records/record.ts';
 import type { Decision, Edit } from '../../../crdts/records/records.ts';
 import type { Ledger } from '../../../crdts/stocks/stock-ledger.ts';
 import type { IndexSet, IndexSets } from '../../core/replica/data/index-sets.ts';
+import type { Replica } from '../../core/replica/replica.ts';
+import type { SpaceReader, ValidationState } from '../../core/replica/rules/validation/reader.ts';
+import type { BatchRule, Change, ProposedBatch } from '../../core/replica/rules/validation/rule.ts';
 import type { Write } from '../../runtime/node/write.ts';
 import type { FilesFeature, TrashFeature } from './features/feature.ts';
 import type { KeyHook, LeafBookkeeping, Observed, Observer, SpaceContext } from './space/context.ts';
@@ -99,6 +102,9 @@ export const FROZEN_NAMES: Readonly<Record<string, readonly string[]>> = {
     'isDoubtful',
     'isMirror',
   ),
+  'store.host.context.observed.history': membersOf<NonNullable<Observed['history']>>('runs'),
+  'store.host.context.observed.rules': membersOf<NonNullable<Observed['rules']>>('runner'),
+  'store.host.context.observed.rules.runner': membersOf<NonNullable<Observed['rules']>['runner']>('isRunning'),
   'store.host.context.observed.indexSets': membersOf<IndexSets>('add', 'drop', 'open', 'sets', 'update', 'wordBudget'),
   /** The bundle assigns `changing`, here and in the engine's store, so both must stay fields. */
   'store.host.context.observed.engine': membersOf<Engine>(
@@ -163,4 +169,24 @@ export const FROZEN_NAMES: Readonly<Record<string, readonly string[]>> = {
     'give',
   ),
   IndexSet: membersOf<IndexSet>('keeper'),
+
+  // A member's rules may come from another release too, such as the one that an app's file of rules imports.
+  BatchRule: membersOf<BatchRule>('judgeBatch', 'definitions', 'keepIndexes', 'needsRestores'),
+  ProposedBatch: membersOf<ProposedBatch>(
+    'changes',
+    'discard',
+    'isOwn',
+    'reader',
+    'restoreOf',
+    'rules',
+    'space',
+    'token',
+  ),
+  Change: membersOf<Change>('path', 'before', 'after', 'added'),
+  SpaceReader: membersOf<SpaceReader>('after', 'countReads', 'judging', 'overlaid', 'records'),
+  ValidationState: membersOf<ValidationState>('awaitsIndex', 'indexes'),
+  /** On a member, `context.observed` is the replica. */
+  Replica: membersOf<Replica>('removals'),
+  Removals: membersOf<Replica['removals']>('notes'),
+  PendingRemovals: membersOf<Replica['removals']['notes']>('all'),
 };

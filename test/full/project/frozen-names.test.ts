@@ -38,7 +38,7 @@ const namesOn = (store: object): string[] =>
   });
 
 describe.skipIf(!hasRelease(LISTED_FROM))('the list', () => {
-  test('has only names of that release, so a rename cannot be made in the list too', () => {
+  test('has no name that the source of that release lacks', () => {
     const { dir } = buildRelease(LISTED_FROM);
     const found = execFileSync('grep', ['-rhoE', '[a-zA-Z]+', 'src/app', 'src/api', 'crdts'], {
       cwd: dir,
@@ -86,10 +86,29 @@ describe.each(['0.3.0', '0.4.0', '0.5.0'] as const)('the entry points of %s', (v
     expect(old.refusedWrites(leaf).get()).toEqual([]);
   });
 
+  test.skipIf(!hasRelease(version))('validate writes with rules that read an index', async () => {
+    const old = await load('collections');
+    const tasks = old.defineCollection('tasks', { title: '' }, { indexes: ['title'] });
+    const validate = old.rowRules(tasks, {
+      insert: ({ after, reader }) =>
+        old.readRows(reader, tasks).filter({ title: after.title }).length === 0 || 'That title is taken.',
+    });
+    const member = await open({ storage: 'memory', listen: { port: 0 }, validate });
+    later(() => member.close());
+    const leaf = await open({ storage: 'memory', role: 'leaf', join: [member.address!] });
+    later(() => leaf.close());
+    for (const id of ['a', 'b']) await old.collection(leaf, tasks).insert({ id, title: 'Tea' });
+    await until(() => old.collection(leaf, tasks).get('b') === undefined);
+    expect(old.collection(member, tasks).query().get()).toEqual([{ id: 'a', title: 'Tea' }]);
+  });
+
   test.skipIf(!hasRelease(version))('sell from a stock, and sync a file and a document', async () => {
     const old = await load('collections', 'files', 'yjs');
     const { member, leaf } = await openLeaf(open);
-    const products = old.collection(member, old.defineCollection('products', { left: old.stock() }));
+    const products = old.collection(
+      member,
+      old.defineCollection('products', { left: old.stock() }, { trash: { retentionMs: 86_400_000 } }),
+    );
     await products.insert({ id: 'teapot', left: 3 });
     await products.update('teapot', { left: { take: 1 } });
     expect(products.get('teapot')?.left).toBe(2);
