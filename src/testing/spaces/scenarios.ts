@@ -563,7 +563,7 @@ async function restoredOwner(world: World): Promise<void> {
 export const SCRIPTS = {
   'outdated-writer': outdatedWriter,
   'forgetful-witness': forgetfulWitness,
-  'lone-bootstrap': loneFounder,
+  'lone-founder': loneFounder,
   'lagging-source': laggingSource,
   'both-step-down': bothStepDown,
   'dead-witness': deadWitness,

@@ -1,5 +1,5 @@
 /**
- * The public surface, as text files in surface/: exports, types, commands and flags, routes and error codes.
+ * The public surface, as text files in surface/: exports, types, commands and flags, routes, error codes and profiles.
  *
  * Programs written against a release must keep working, so a line may be added but not removed. After adding to the surface, run
  * `npx vitest run test/full/project/surface.test.ts -u` and review the difference.
@@ -9,6 +9,7 @@ import { createProgram } from '../../../bin/program.ts';
 import { codesOf } from '../../../src/api/http/openapi.ts';
 import { statusOfCode } from '../../../src/api/http/problem.ts';
 import { ROUTES } from '../../../src/api/http/routes.ts';
+import { AGREEMENT_PROFILES, SPACES_PROFILES } from '../../../src/testing/index.ts';
 import { commandsOf } from '../../support/processes/command-tree.ts';
 import { entryPoints, publicTypes } from '../../support/releases/public-types.ts';
 
@@ -23,6 +24,12 @@ for (const [entry, path] of [...entryPoints(), ['hearsay (browser)', 'src/browse
 
 test('each entry point exports the same values', () =>
   expectSurface('exports', values.map((parts) => parts.join(' ')).sort()));
+
+test('the simulators have the same profiles', () =>
+  expectSurface('profiles', [
+    ...AGREEMENT_PROFILES.map((name) => `agreement ${name}`),
+    ...SPACES_PROFILES.map((name) => `spaces ${name}`),
+  ]));
 
 test('the exported types and the error codes are unchanged', async () => {
   const lines = publicTypes(new Set(values.map(([, , name]) => name)));

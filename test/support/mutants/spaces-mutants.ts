@@ -23,7 +23,7 @@ export const SPACES_MUTANTS: readonly SpacesMutant[] = [
   mutant('fresh-channel', 'stalled-backup', 'Stale', ['core/spaces/copy', 'earlier.has(attached)', 'false']),
   mutant('list-durable', 'forgetful-witness', 'Stale', ['core/spaces/lists', 'context.isForced = true', 'null']),
   mutant('write-all-but', 'forgetful-witness', 'Stale', ['core/spaces/holder-list', 'this.listed.size - (n - w)', 'w']),
-  mutant('write-serving', 'lone-bootstrap', 'Stale', [
+  mutant('write-serving', 'lone-founder', 'Stale', [
     'core/spaces/holder-list',
     'countIn(this.serving, acknowledged) > 0',
     'true',
