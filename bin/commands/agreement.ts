@@ -78,7 +78,8 @@ export async function recover({ json, yes, above, ...options }: RecoverOptions):
       ...LOSSES.split('\n'),
     );
     const { state } = await client.agreement.status();
-    if (state === 'conflict') note("Agreement was founded twice. This member's table is kept, and the other is lost.");
+    if (state === 'conflict')
+      note("Agreement was bootstrapped twice. This member's table is kept, and the other is lost.");
     if (state === 'available')
       note('Agreement is working. To replace a voter without these losses, use: hearsay agreement voters');
   }

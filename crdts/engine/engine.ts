@@ -327,7 +327,7 @@ export class Engine extends Records {
     }
   }
 
-  /** Returns the `RowEdits` that begin at this index, if its row is known to have no record. */
+  /** Returns the `RowEdits` that begin at this index, if their row is known to have no record. */
   newRowAt(edits: readonly Edit[], index: number): RowEdits | undefined {
     const rowEdits = rowEditsAt(edits, index);
     return rowEdits !== undefined && this.wholeRows?.isNew(rowEdits.map) === true ? rowEdits : undefined;

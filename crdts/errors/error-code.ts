@@ -488,7 +488,7 @@ export type ErrorCode =
    * Remedy: See the message.
    */
   | 'SpacesRefused'
-  /** Two parts of the cluster each founded a table. Remedy: Run `hearsay agreement recover` from one of them. */
+  /** Two parts of the cluster each bootstrapped a table. Remedy: Run `hearsay agreement recover` from one of them. */
   | 'AgreementConflict'
   /**
    * An init, a recovery or a change of voters cannot be done, or a member is too old for agreement in spaces.

@@ -414,7 +414,7 @@ function restartRiskOf({ state, voters, trustDisks }: AgreementReport): string |
 function checkLeader({ state, leader, voters }: AgreementReport, nameOf: (id: string) => string): Found {
   if (state === 'conflict') {
     return bad(
-      'Agreement was founded twice, by separate parts of the cluster. All its requests are refused.',
+      'Agreement was bootstrapped twice, by separate parts of the cluster. All its requests are refused.',
       'Choose one table. On a member that has it, run: hearsay agreement recover',
     );
   }

@@ -2,7 +2,7 @@
  * Lists as unsaved a row that a purge has erased after this device had moved it out (src/app/collections/orphans/moved-rows.ts), and
  * writes it again.
  *
- * The copy stays until the return has a validation result. A refused return is listed as the row's insert, and comes with the copy again.
+ * The copy stays until members have validated the return. A refused return is listed as the row's insert, and comes with the copy again.
  *
  * Rows are inserted through their collections. Documents and files return as in an undo: the same chunks are written again, and
  * `hearsay/files` then checks that each file has contents (src/app/live/written-back.ts).

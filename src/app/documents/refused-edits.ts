@@ -1,5 +1,5 @@
 /**
- * The edits of a document that are listed as unsaved to the app. They are among the leaf's refused writes
+ * The edits of a document that are listed as unsaved. They are among the leaf's refused writes
  * (src/api/store/space/refusals.ts), in two forms: the chunks that members have refused, and the *draft* of an editor that was
  * used after it had stopped saving. A draft is the whole document. Chunks that a lost right has withheld count too.
  * A draft that is due to a lost right is stored as a withheld write.

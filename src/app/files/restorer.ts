@@ -78,7 +78,7 @@ interface Call {
 
 const restorers = new WeakMap<SpaceApi, Restorer>();
 
-/** Returns the one restorer of a store or a space. The first call makes it the manager of the undo histories. */
+/** Returns the one restorer of a store or a space. The first call makes it the `FileManager` of the undo histories. */
 export function restorerOf(store: SpaceApi, access: FilesFeature): Restorer {
   const restorer = restorers.get(store) ?? new Restorer(store, access);
   restorers.set(store, restorer);

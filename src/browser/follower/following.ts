@@ -7,16 +7,16 @@
  *                                         └─ replies ─▶ the write resolves
  *
  * When the leader changes, the tab resends all unanswered writes and calls. No write is applied twice, because the
- * store keeps a *progress mark* for each tab: the number of its last applied write (forwarded-writes/applier.ts). If the new leader is
- * this tab itself, the tab resends in the same way, and keeps reading from the copy until everything is answered. This
- * class is then idle until another tab leads.
+ * store keeps a *progress mark* for each tab: the number of its last applied write (forwarded-writes/applier.ts). If
+ * the new leader is this tab itself, the tab resends in the same way, and keeps reading from the copy until everything
+ * is answered. This class is then idle until another tab leads.
  *
  * A pending write has provisional dots (provisional.ts), and replaces only what this tab had shown (shown.ts).
  *
  * This file keeps the pending writes in order, and sends them. The other jobs have their own files:
  *
  *     overlay.ts         what reads show
- *     awaited-writes.ts    settles the `Write` that the app holds
+ *     awaited-writes.ts  settles the `Write` that the app holds
  *     pending-calls.ts   the unanswered calls to the leader
  *
  * Invariant: once the copy has loaded, reads show a state that was durable at some moment, plus this tab's own writes in order.

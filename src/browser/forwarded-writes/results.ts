@@ -41,7 +41,7 @@ export interface ForwardedWriteResult {
   readonly events?: readonly number[];
   readonly additions?: readonly Addition[];
   readonly error?: SerializedError;
-  /** The rejected forwarded write has been listed as unsaved to the app. */
+  /** The rejected forwarded write has been listed as unsaved. */
   readonly isWithheld?: true;
 }
 

@@ -5,7 +5,7 @@
  *     the tab shows "a" ─▶ the leader receives "b" ─▶ the tab's set("c") arrives ─▶ conflicts: "c" and "b"
  *
  * The tab had shown the dots that the write lists, and its own earlier writes (results.ts). If the dots of those
- * are unknown, the write replaces all that this device has written, because those dots are among it.
+ * are unknown, the write replaces all that this device has written, because that includes them.
  *
  * A member that refuses somebody's write writes the old value again, with a new dot
  * (src/core/replica/rules/compensation/values.ts). That is no newer value, so the write replaces it if the tab had
@@ -232,7 +232,7 @@ export class ShownValues {
       if (plus === chain.plus && minus === chain.minus) keep.delete(entry);
       return plus + minus === 0 ? [] : { ...chain, plus, minus };
     });
-    // A member may have written a chain again that the tab had shown. It cancels the compensating value if a reset names the original.
+    // A member may have made a compensating value of a chain that the tab had shown. It cancels that if a reset names the original.
     const held = new Set(ofKind(entries, 'live').map((entry) => entry.actor + chainOf(entry).begin));
     for (const chain of this.#chains.get(path) ?? []) if (!held.has(chain.actor + chain.begin)) chains.push(chain);
     return chains.length === 0 ? null : { keep: [...keep], kind: TOMBSTONE, body: markOf(chains), expires: 0 };

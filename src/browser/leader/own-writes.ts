@@ -3,7 +3,7 @@
  * store before they are durable. So each write is numbered and kept until it is durable. If the store is taken before
  * then, the write is sent to the next leader, and the caller notices nothing.
  *
- *     write ─▶ the local store ─▶ durable, and its number recorded as applied (forwarded-writes/applier.ts) ─▶ no longer kept
+ *     write ─▶ the local store ─▶ durable, and its number recorded as applied (applier.ts) ─▶ no longer kept
  *                    └─ the store is taken ─▶ sent to the next leader under the same number (following.ts)
  *
  * Invariant: no write is rejected because the leader changed, and none is applied twice.

@@ -1,4 +1,4 @@
-/** A tab's stocks. Every tab has the same holder, and the leader's manager acts for all of them. */
+/** A tab's stocks. Every tab has the same holder, and the leader's share manager acts for all of them. */
 import type { ReserveOptions } from '../../../crdts/handles/host.ts';
 import type { Path } from '../../../crdts/encoding/path.ts';
 import type { Ledger } from '../../../crdts/stocks/stock-ledger.ts';
@@ -8,7 +8,7 @@ import type { WaitOptions } from '../../platform/system/waiters.ts';
 import type { LeaderCalls } from './leader-calls.ts';
 
 export interface TabStocksParts {
-  /** Returns the manager if the store is open in this tab. */
+  /** Returns the share manager if the store is open in this tab. */
   readonly here: () => SpaceStocks | undefined;
   /** Whether this tab reads and writes the store directly. */
   readonly isDirect: () => boolean;

@@ -108,8 +108,8 @@ export type ToLeader = {
 } & (
   | { readonly type: 'who' }
   /**
-   * Carries forwarded writes. The type and the field are called `orders` because released tabs use that name, so neither
-   * may be renamed.
+   * Carries forwarded writes. The type and the field are called `orders` because released tabs use that name, so
+   * neither may be renamed.
    *
    * Tabs without a `TabVersion` send the type `write`. As leaders, they would miss parts of a newer tab's write. They
    * ignore the type `orders`, so such writes wait until their own tab has taken the lead.

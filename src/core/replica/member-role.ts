@@ -1,6 +1,6 @@
 /**
  * The role of a member (role.ts). A member monitors other members, answers reads, forwards writes and schedules expiry.
- * It also serves connected leaves: it checks their rights, checks their input, validates their writes, finds the records
+ * It also serves connected leaves: it checks their rights and their input, validates their writes, finds the records
  * that they hold and those that were removed, and stores their writer ids for reuse.
  */
 import { Clock } from '../../../crdts/causality/clock.ts';

@@ -87,12 +87,12 @@ interface Round {
   readonly recovery: RecoveryRound | null;
 }
 
-/** On a member: a leaf's round that restores lost data (src/core/replica/recovery/recovery.ts). Its removals are not validated. */
+/** On a member: a leaf's round that restores lost data (src/core/replica/recovery/recovery.ts). Rules do not validate its removals. */
 export interface RecoveryRound {
   /** For a return: the leaf's events that the round says nothing about. Null if the leaf only forwards. */
   readonly pending: Clock | null;
   /** Divides a message's records. Those in neither list are ignored. Throws `NotPermitted`. */
-  select(records: readonly SentRecord[]): { unvalidated: readonly SentRecord[]; validated: readonly SentRecord[] };
+  select(records: readonly SentRecord[]): { exempt: readonly SentRecord[]; toValidate: readonly SentRecord[] };
   completed(removedCount: number): void;
 }
 
@@ -121,11 +121,11 @@ export interface Gate {
   readonly hasRules: boolean;
   /** Called when the clocks have been compared. */
   compared(): void;
-  /** The number of held dots at a path, or null if the peer's writes are not validated. */
+  /** The number of held dots at a path, or null if rules do not validate the peer's writes. */
   heldCountAt(path: Path): number | null;
-  /** Takes a message's records. It passes to `apply` those that need no validation result, and may hold the others. */
+  /** Takes a message's records. It passes to `apply` those that rules need not validate, and may hold the others. */
   records(records: readonly SentRecord[], number: number, bytes: number, apply: Apply): void;
-  /** Joins records without a validation result. `covered` is what their sender had seen. */
+  /** Joins records without asking the rules. `covered` is what their sender had seen. */
   joinAll(records: readonly SentRecord[], apply: Apply, covered: DotSet): void;
   /** Joins or reverts a whole batch at once. Returns false if it is postponed. */
   batch(batch: Batch, seen: Seen, apply: Apply): boolean;
@@ -247,11 +247,11 @@ export class Receiver {
     if (isRefused) valid = valid.filter(({ path }) => documentsAt(path) === null);
     this.#trust.checkRecords(valid, returned !== undefined);
     const apply: Apply = (records, mayBeRefused = isRefused) => this.#apply(records, mayBeRefused, returned);
-    const { unvalidated, validated } = round?.recovery?.select(valid) ?? { unvalidated: [], validated: valid };
-    if (unvalidated.length > 0)
-      this.gate?.joinAll(unvalidated, (records) => apply(records, true), returned?.covered ?? this.#link.peer);
-    if (this.gate === undefined) apply(validated);
-    else if (returned === undefined) this.gate.records(validated, this.#number, message.records.length, apply);
+    const { exempt, toValidate } = round?.recovery?.select(valid) ?? { exempt: [], toValidate: valid };
+    if (exempt.length > 0)
+      this.gate?.joinAll(exempt, (records) => apply(records, true), returned?.covered ?? this.#link.peer);
+    if (this.gate === undefined) apply(toValidate);
+    else if (returned === undefined) this.gate.records(toValidate, this.#number, message.records.length, apply);
     if (isRefused) this.#link.refused = this.#number;
     if (round !== null) {
       if (isRefused) round.hasFailed = true;

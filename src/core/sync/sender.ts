@@ -57,7 +57,7 @@ const CHANGED_PATHS = 1_000;
 const CHANGED_PATHS_MAX = 128_000;
 /** The backoff stops doubling after this many consecutive refusals. With LAN pacing it is then 40 s. */
 const REFUSALS_MAX = 8;
-/** The same while the member postpones a validation result, and awaits no other member. Such waits are short. With LAN pacing: 2.4 s. */
+/** The same while the member postpones a batch, and awaits no other member. Such waits are short. With LAN pacing: 2.4 s. */
 const POSTPONEMENTS_MAX = 4;
 /** Forwarded events are deferred once the member has awaited others for this long. One that is running answers sooner. */
 const DEFER_AFTER_MS = 1_000;

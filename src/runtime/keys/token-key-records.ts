@@ -13,7 +13,7 @@ import type { Keyring } from './keyring.ts';
 /** Call before the node has any link. */
 export function keepTokenKeyRecords(keyring: Keyring, node: Node, logger: Logger): void {
   const { engine } = node.subject();
-  // A member that cannot write must still change its keys and serve reads. The token's next use repeats its record.
+  // A member that cannot write must still change its keys and serve reads. The token's next use writes its record.
   const write = (editsOf: () => Edit[]): void => {
     try {
       const edits = editsOf();

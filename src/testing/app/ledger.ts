@@ -9,7 +9,7 @@
  * 3. If a process crashes before the batch is durable, copy.ts calls `erase`, or `unbind` if its tab is still alive.
  * 4. validation-results.ts sets the flags that say whether members have stored or refused it.
  *
- * The ledger does not know what a device has listed as unsaved to its app. work.ts tracks that for each device.
+ * The ledger does not know what a device has listed as unsaved. work.ts tracks that for each device.
  *
  * The ledger is also the *reference*: `expected` computes what a record must read as if exactly some of the writes
  * count. It shares no code with the join or with compensating writes, so it does not share their faults. A write replaces the

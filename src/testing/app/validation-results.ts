@@ -250,7 +250,7 @@ export class ValidationResults {
         : previous?.resultNumber === undefined;
       if (previous !== undefined && resultNumber !== undefined && isLate) {
         const when = previous.resultNumber === undefined ? 'never got one' : 'got one later';
-        throw violation(1, `There is a validation result on ${batch.name}, but ${previous.name} ${when}.`);
+        throw violation(1, `There is a validation result for ${batch.name}, but ${previous.name} ${when}.`);
       }
       previous = batch;
     }

@@ -1,5 +1,5 @@
 /**
- * Simulated clients of stocks. They use the real handle, and wait for the real manager as a store does
+ * Simulated clients of stocks. They use the real handle, and wait for the real share manager as a store does
  * (src/api/store/space/local-stocks.ts, and features/hand-over.ts). These checks apply during a run, and stock-checks.ts
  * has those for its end:
  *

@@ -68,7 +68,7 @@ class Model {
   readonly #fault: Fault | undefined;
   readonly #runs = new Map<string, number>();
   readonly #requests: { giver: string; asker: string; amount: number; total: bigint; given: number }[] = [];
-  /** The leaf's batches without a verdict, and the compensating writes that it has yet to get. */
+  /** The leaf's batches that are not validated yet, and the compensating writes that it has yet to get. */
   readonly #uploads: Edit[][] = [];
   readonly #compensations: Edit[] = [];
   /** The leaf's lines as members have accepted them. */
@@ -192,7 +192,7 @@ class Model {
       throw new Error('given twice');
   }
 
-  /** The member has what the leaf had seen, because it postpones the verdict until then. */
+  /** The member has what the leaf had seen, because it postpones the batch until then. */
   validate(isRefusedByRule: boolean): boolean {
     const edits = this.#uploads.shift();
     if (edits === undefined) return false;

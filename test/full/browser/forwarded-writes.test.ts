@@ -77,7 +77,7 @@ const arrival = (from: Store, to: Store): Promise<void> =>
   until(() => engineOf(to).clock.contains(engineOf(from).clock));
 
 describe('after the leader has closed without answering', () => {
-  test('a receipt has the dots of its write, and a quorum has its verdict', async () => {
+  test('a receipt has the dots of its write, and a quorum has its validation result', async () => {
     const { follower, withoutAnswer } = await setUp();
     const { writes } = await withoutAnswer(() => ({
       accepted: follower.with({ w: 1 }).counter('a').add(1),
@@ -165,7 +165,7 @@ test.each(['answers', 'closes without answering'])(
 );
 
 describe("a follower's removal that has not seen the leader's writes", () => {
-  /** The tabs are offline until `validate` is called, so no verdict overtakes a forwarded write. */
+  /** The tabs are offline until `validate` is called, so no validation result overtakes a forwarded write. */
   async function lagging(prepare: (leader: Store) => unknown, name = `orders ${++count}`) {
     const { member } = await setUp();
     const [leader] = await newTab({ name });

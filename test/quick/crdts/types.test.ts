@@ -435,7 +435,7 @@ describe('timestamps', { timeout: LONG_MS }, () => {
     nowMs++;
     other.register('a').set('other');
     right.merge(other.changesSince());
-    expect(right.register('a').conflicts(), 'concurrent: validated by a time that was not dragged along').toEqual([
+    expect(right.register('a').conflicts(), 'concurrent: decided by a time that was not dragged along').toEqual([
       'other',
       'right',
     ]);

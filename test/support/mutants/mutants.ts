@@ -1120,7 +1120,7 @@ export const MUTANTS: readonly Mutant[] = [
       patch(
         'src/core/replica/rules/compensation/counters.ts',
         'subtracted.raise(chain, sum(subtractedBefore.of(chain), excess(chain, from)));',
-        'this.#compensatingValue(path, { original: { actor: this.#engine.actor ?? chain.actor, n: 1 }, generation: 1, stretch: { from: ZERO, to: { plus: 0, minus: chain.plus - from.plus } } }, null);',
+        'this.#writeAgain(path, { original: { actor: this.#engine.actor ?? chain.actor, n: 1 }, generation: 1, stretch: { from: ZERO, to: { plus: 0, minus: chain.plus - from.plus } } }, null);',
       ),
     ],
   },

@@ -125,7 +125,7 @@ async function tryOnce(call: Call): Promise<Answer> {
   return { json: answer.type === 'outcome' ? { ...answer, row: answer.row && rowJson(answer.row) } : answer };
 }
 
-/** It is a stream, so that a long wait has heartbeats, ends with its token, and takes no slot from ordinary requests. */
+/** It is a stream, so that a long wait has heartbeats, ends with its token, and takes no permit from ordinary requests. */
 async function wait(call: Call): Promise<Answer> {
   const { query, caller, signal } = call;
   const name = query.text('name');

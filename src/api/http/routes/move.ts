@@ -94,7 +94,7 @@ async function runMoveStep({ store: target, space, context, body, query, signal 
 /** Stocks and deadlines cannot be copied record by record. They move through the hosts of the two spaces. */
 function hostsOf(source: ApiStore, target: ApiStore, targetName: string): StockHosts {
   const sourceHost = hostOf(source);
-  // A member's manager can also fetch shares from other replicas, which the type of a host does not say.
+  // A member's share manager can also fetch shares from other replicas, which the type of a host does not say.
   const manager = sourceHost.stocks as StockHosts['manager'];
   return { source: sourceHost, target: batchingHostOf(target), space: targetName, manager };
 }

@@ -3,7 +3,7 @@
  *
  * Invariant: a tally in the list is never too low. An entry loses its tally, durably, before its space is loaded, and gets
  * a new one when the space has closed. After a crash, the spaces without a tally are loaded and counted. While the
- * list's storage stalls, the storage must remember the spaces that it loads, for `discover`.
+ * list's storage stalls, `SpaceStorage` must remember the spaces that it loads, for `discover`.
  */
 import { decodeUtf8, encodeUtf8 } from '../../../../crdts/encoding/bytes.ts';
 import { isCount } from '../../../platform/system/checks.ts';

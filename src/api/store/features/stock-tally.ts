@@ -5,7 +5,7 @@
  * Only a loaded space reviews its stocks. A problem must not vanish from the status when its space is unloaded or the
  * member restarts, so the last counts of each space are stored. For example:
  *
- *     event in the space shop:1                 its manager reports    the tally remembers
+ *     event in the space shop:1                 its manager reports   the tally remembers
  *     a review finds two stranded stocks        stranded: 2           stranded: 2
  *     the space is unloaded                                           stranded: 2
  *     it is loaded, and a review is under way   stranded: 1           stranded: 2
@@ -45,13 +45,13 @@ export class StockTally {
     }
   }
 
-  /** Updates the counts of a loaded space from the manager of its stocks. Writes only if a count has changed. */
+  /** Updates the counts of a loaded space from its share manager. Writes only if a count has changed. */
   note(space: string, { status, isHandingOver: isReviewing }: ShareManager): void {
     const remembered = this.#bySpace.get(space);
     const isUnchanged = COUNTS.every((name) => remembered?.[name] === status?.[name]);
     if (isUnchanged) return;
     if (remembered === undefined && this.#bySpace.size >= REMEMBERED_MAX) return;
-    // During a review of all stocks, the manager may not have reached the stocks that had a problem last time. The
+    // During a review of all stocks, the share manager may not have reached the stocks that had a problem last time. The
     // manager's counts may then be too low, so the remembered counts stay until the review ends.
     if (remembered !== undefined && isReviewing) return;
     if (status === undefined) this.#forget(space);

@@ -398,7 +398,7 @@ export class Purge {
     const isLate = (entry: Entry): boolean => this.#isLate(seen.events, entry);
     const spare = (removal: Edit): Edit => this.#sparing(isLate, removal);
     const belongings = [...this.#removalsOfDocuments(seen.events, row), ...files.map(spare)];
-    // Without `~edited`, nobody would list or remove the values that are left.
+    // Without `~edited`, nobody would remove the values that are left, or list them as unsaved.
     const isEdited = this.#space.host.entries(map + EDITED_SUFFIX).some(isLate);
     const fields = removalsUnder(this.#space.host, map)
       .filter(({ path }) => path !== flag && path !== map + ID_SUFFIX)

@@ -2,7 +2,7 @@
  * The stocks of a space that runs in this process. A *stock* is a counter that never falls below zero. Its *ledger*
  * divides the amount into *shares*, which replicas hold. A stock is identified by `map`, the path of the map that stores it.
  *
- * The *manager* (src/core/replica/stock/share-manager.ts) moves shares between replicas. It is synchronous, so this class turns
+ * The *share manager* (src/core/replica/stock/share-manager.ts) moves shares between replicas. It is synchronous, so this class turns
  * its state into promises: `until` registers a check, and `moved` runs the checks again. taking.ts has the contract of
  * `fetch` and `done`.
  *

@@ -28,9 +28,7 @@ export class Skipped {
   }
 
   /** Call when the write is carried out. Returns its options with the prefixes, and forgets those. */
-  takeInto<ResolvedWriteOptions extends { readonly reliesOn?: readonly Path[] | undefined }>(
-    writeOptions: ResolvedWriteOptions,
-  ): ResolvedWriteOptions {
+  takeInto<Options extends { readonly reliesOn?: readonly Path[] | undefined }>(writeOptions: Options): Options {
     if (this.#prefixes.size === 0) return writeOptions;
     const reliesOn = [...(writeOptions.reliesOn ?? []), ...this.#prefixes];
     this.clear();

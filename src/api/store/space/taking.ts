@@ -3,7 +3,8 @@
  *
  *     attempt ──a share is too small──▶ fetch the shares ──▶ attempt again, in the turn in which they are here
  *
- * In a follower tab, the leader decides each attempt (src/browser/forwarded-writes/applier.ts), so its answer can start another one.
+ * In a follower tab, the leader decides each attempt (src/browser/forwarded-writes/applier.ts), so its answer can
+ * start another one.
  */
 import type { Dot } from '../../../../crdts/causality/dot.ts';
 import { HearsayError, hasCode } from '../../../../crdts/errors/error.ts';
@@ -22,7 +23,7 @@ export interface FetchOptions extends Omit<RequestOptions, 'timeoutMs'>, WaitOpt
   readonly operationId?: string | undefined;
 }
 
-/** The manager of a space, wherever that is open. */
+/** The manager of a space's stocks, wherever that is open. */
 export interface SpaceStocks extends StockManager {
   reserve(map: Path, amount: number, options?: ReserveOptions): Promise<void>;
   release(map: Path): Promise<void>;
@@ -36,7 +37,7 @@ export interface SpaceStocks extends StockManager {
   done(id: string): void;
 }
 
-/** The parts of `TakeOptions` and `WritingHost` (store-host.ts) that a take needs. */
+/** The parts of `ResolvedWriteOptions` and `WritingHost` (store-host.ts) that a take needs. */
 type TakeOptions = Pick<FetchOptions, 'timeoutMs' | 'signal' | 'operationId'>;
 
 interface WritingHost extends LedgerSource {

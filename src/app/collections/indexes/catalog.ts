@@ -11,7 +11,7 @@ export const SETS_MAX = 256;
 /** Per collection, when it gets a new set. Another program, or an older version of the app in another tab, may use them. */
 const IDLE_SETS_MAX = 2;
 
-/** A set that no manager has had for longer is dropped. */
+/** A set that no index manager has had for longer is dropped. */
 const UNUSED_DAYS_MAX = 30;
 
 /** The keys that one step deletes. */
@@ -26,7 +26,7 @@ export const today = (): number => Math.floor(Date.now() / 86_400_000);
 const isEmpty = (store: OrderedStore, prefix: Key): boolean =>
   [...store.range(prefix, endOfKeys(prefix), { limit: 1 })].length === 0;
 
-/** The sets without a manager, the least recently used first. A corrupt head counts as never used. */
+/** The sets without an index manager, the least recently used first. A corrupt head counts as never used. */
 const idleSets = (store: OrderedStore, { sets }: IndexSets): { key: Key; usedDay: number }[] =>
   [...sets]
     .filter(([, { keeper }]) => keeper === undefined)

@@ -1,7 +1,7 @@
 /**
  * The indexes that a member keeps in one space for its write rules and its HTTP clients, whether or not its program uses the space.
  *
- * A collection that a rule names gets a manager as soon as it has rows. Any other, such as one under a prefix, gets a manager when it is
+ * A collection that a rule names gets an index manager as soon as it has rows. Any other, such as one under a prefix, gets one when it is
  * asked for and is not small. So a space without such rows stores nothing, and costs one lookup per collection when it is loaded.
  * A build does not keep the space loaded. It continues at the next load.
  */

@@ -1,5 +1,5 @@
 /**
- * Runs the managers of one space, and their background work. It follows the store from tab to tab: only the tab that
+ * Runs the index managers of one space, and their background work. It follows the store from tab to tab: only the tab that
  * has the store open keeps indexes, and the others read them from their mirrors.
  *
  * Work is done one step at a time, and the next step waits until the last one is durable. So the disk sets the pace.

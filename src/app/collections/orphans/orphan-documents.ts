@@ -17,8 +17,8 @@
  * - All chunks of this leaf were saved (saved-references.ts) before the delete, which has left the document untouched,
  *   as `store.delete` of the row's key does. That is not lost work, so it is not listed. When a leaf first uses a
  *   collection, all chunks that members have count as saved.
- * - The same happens in a collection with a trash. There, only the undo of an insert or a script leaves saved chunks
- *   without a row. So the document is listed, but it is never removed.
+ * - As in the previous case, but the collection has a trash. There, only the undo of an insert or a script leaves saved
+ *   chunks without a row. So the document is listed, but it is never removed.
  */
 import { documentOf, isMarker, isRootMarker } from '../../../../crdts/documents/chunk-path.ts';
 import { Clock } from '../../../../crdts/causality/clock.ts';

@@ -249,7 +249,7 @@ export class OrphanRows implements OrphanFinder {
    * A listed item stays if somebody else has removed the row, so that the user does not lose its values. Its receipt
    * stays too, because the removal may be undone.
    *
-   * That does not apply to a row that was listed although it was saved (see the header). A script such as
+   * That does not apply to a saved move, or to a saved row whose parent has a trash (see the header). A script such as
    * `hearsay spaces move` may have removed its parent just before the row itself, and nothing is lost then.
    */
   staysListed(id: string, { name, reason }: Receipt): boolean {

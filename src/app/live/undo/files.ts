@@ -1,7 +1,7 @@
 /**
  * Files in an undo history. The key of a file holds only its *description*, and members store the contents. They free
  * the contents of a deleted or replaced file, so writing its description back would list a file that cannot be read.
- * The history therefore asks a *manager*, src/app/files/restorer.ts, to keep the contents and to bring the file back.
+ * The history therefore asks a *file manager*, src/app/files/restorer.ts, to keep the contents and to bring the file back.
  * `filesOf` starts the manager, and so does the first file change.
  *
  * A step has a file change if `files.put` or `files.delete` reports one, or if any write removes a description.
@@ -74,7 +74,7 @@ function sharedOf(source: Source): Shared {
 }
 
 /**
- * Sets the manager of a store. Returns the function that reports a change to its histories, in which `before` has the
+ * Sets the file manager of a store. Returns the function that reports a change to its histories, in which `before` has the
  * winner first. Inside a batch, the change belongs to the step of that batch.
  */
 export function keepFiles(

@@ -2,7 +2,7 @@
  * The replica's part in the indexes of collections: no change to an indexed row goes unnoticed.
  *
  * An *index set* holds the indexes of one definition. Computing its entries takes the app's validators, so that is the
- * job of a *manager* (src/app/collections/indexes/index-manager.ts). When a batch closes, the manager gets the rows that have
+ * job of an *index manager* (src/app/collections/indexes/index-manager.ts). When a batch closes, the manager gets the rows that have
  * changed. If this process has no manager, as in the CLI, each such row loses its entries and gets a *stale mark*
  * instead. Queries read marked rows directly, and the next manager indexes them.
  *

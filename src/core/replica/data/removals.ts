@@ -11,7 +11,7 @@
  * ⚑ removal-seen: a removal affects only what existed when it began. If a local write or a peer's message is about to
  * change a record that is still to be removed, `settle` removes the record first. Otherwise a later slice would remove
  * the new value too.
- * ⚑ removal-whole: a removal is all or nothing. Its pending removal becomes durable no later than its first slice, so
+ * ⚑ removal-whole: a removal is all or nothing. The pending removal becomes durable no later than the first slice, so
  * an interrupted removal resumes after a restart.
  */
 import type { RemovalId, Removed } from '../../protocol/terms.ts';

@@ -95,8 +95,8 @@ export class RefusalInbox {
 
   /**
    * Call for a new store that may take over the writer id of an earlier one. Members refuse a leaf's edits of a
-   * document until it shows that it knows of its last refusal (rules/validation/document-barriers.ts). A new store holds
-   * none of the earlier store's refused edits, so it may claim to know of all refusals up to `time`.
+   * document until it shows that it knows of its last refusal (rules/validation/document-barriers.ts). A new store
+   * holds none of the earlier store's refused edits, so it may claim to know of all refusals up to `time`.
    */
   beginAt(time: number): void {
     this.#update((state) => (state.time = Math.max(state.time, time)));

@@ -53,8 +53,8 @@ export interface StoredRefusal extends RefusedRecord, BatchRefusal {}
 
 /**
  * Whether a write was not saved because its row is gone. Members, rules and leader tabs of 0.5.0 or earlier do not set
- * the flag `lacksRow`, so without it the reason is searched for the two texts above. Leaves of those releases search
- * for the same texts, so the texts must not change.
+ * the flag `lacksRow`, so without it the reason is searched for the last two texts above. Leaves of those releases
+ * search for the same texts, so the texts must not change.
  */
 export const lacksRow = ({ lacksRow: isStated, reason }: Pick<BatchRefusal, 'lacksRow' | 'reason'>): boolean =>
   isStated ?? (reason === ROW_DELETED || reason.includes(NO_ROW_REASON));

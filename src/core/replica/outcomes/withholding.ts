@@ -17,19 +17,19 @@
  *
  * So the leaf takes these steps:
  *
- * 1. It stores the dots of all its events so far as its *unconfirmed writes*. It *disowns* their actors, which means
- *    that it treats them like another node's, and writes under a new actor. Allowed records such as ann/todo keep
- *    syncing.
+ * 1. It stores the dots of all its events, even the accepted ones, as its *unconfirmed writes*. It *disowns* their
+ *    actors, which means that it treats them like another node's, and writes under a new actor. Allowed records such as
+ *    ann/todo keep syncing.
  * 2. It asks its members to *confirm* that they have every event of this leaf that any member has. A member does so
- *    once it has caught up with all other members since the loss (confirmations.ts).
+ *    once it has caught up with all other members since the loss (../leaves/confirmations.ts).
  * 3. It reconnects, to get that member's current clock. Withheld writes in that clock were delivered after all, so the
  *    leaf stops listing them. The others are withheld for good.
  * 4. It treats the old actors as its own again, and sends on that link alone, until the member's clock has all the
  *    unconfirmed writes. That discards a7. The actors are then disowned for good.
  *
- * ⚑ discard-confirmed: the leaf discards events only on a member that has confirmed. No member confirms while another is down.
- * During a recovery window after a restore, a member also does not confirm while it lacks one of the leaf's events that
- * had been saved, because another device may still return it.
+ * ⚑ discard-confirmed: the leaf discards events only on a member that has confirmed. No member confirms while another
+ * is down. During a recovery window after a restore, a member also does not confirm while it lacks one of the leaf's
+ * events that had been saved, because another device may still return it.
  */
 import { fromByteString, Reader, Writer } from '../../../../crdts/encoding/bytes.ts';
 import { Clock, dotsOf } from '../../../../crdts/causality/clock.ts';
@@ -240,7 +240,7 @@ export class Withholding {
 
 /**
  * Stores a write as withheld, and returns whether it did. It returns false if the write was withheld before, and has
- * come back from a member that had it. It also does for a tombstone that is not listed by itself.
+ * come back from a member that had it. The same goes for a tombstone that is not listed by itself.
  */
 function keep(engine: Engine, dot: HeldDot, state: number): boolean {
   const key = WITHHELD + keyOfDot(dot.actor, dot.n);

@@ -186,9 +186,9 @@ export class Recovery {
       pending: readClock(link, returned.pending),
       // A record without a new event could only remove values. The lists of live dots do that when the round completes.
       select: (records) => {
-        const unvalidated = this.#admit(link, records.filter(isNew));
-        recordCount += unvalidated.length;
-        return { unvalidated, validated: [] };
+        const exempt = this.#admit(link, records.filter(isNew));
+        recordCount += exempt.length;
+        return { exempt, toValidate: [] };
       },
       completed: (removedCount) => {
         const { clock } = this.#core.engine;
@@ -209,9 +209,9 @@ export class Recovery {
     return {
       pending: null,
       select: (records) => {
-        const validated = records.filter((record) => !isOfOthers(record));
+        const toValidate = records.filter((record) => !isOfOthers(record));
         recordCount += records.length;
-        return { unvalidated: this.#admit(link, records.filter(isOfOthers)), validated };
+        return { exempt: this.#admit(link, records.filter(isOfOthers)), toValidate };
       },
       completed: (removedCount) => {
         this.#log(link, recordCount, removedCount);

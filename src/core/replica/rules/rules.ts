@@ -4,7 +4,7 @@
  * reasons.
  *
  * A leaf applies its writes before any member sees them, and a join cannot take them back. So a member that refuses a
- * write must write *compensating writes*: events of its own that give every replica the old values again.
+ * write must make *compensating writes*: events of its own that give every replica the old values again.
  *
  *     receiving/    collects a leaf's records into whole batches, in the order of writing     start with gate.ts
  *     validation/   decides whether a batch is allowed, and whether that must wait            start with batch-validator.ts
@@ -16,7 +16,7 @@
  * 1. Ann's leaf changes a title from "a" to "b", and uploads that. receiving/gate.ts passes the batch to the validator.
  * 2. validation/batch-validator.ts computes each record before and after the join, and stores nothing. validation/evaluator.ts checks
  *    those changes, and has validation/rule-runner.ts ask the app's rules. That gives a *validation result*.
- * 3. If the validation result needs something that this member lacks, the batch is *postponed*: the leaf sends it again later.
+ * 3. If the validation needs something that this member lacks, the batch is *postponed*: the leaf sends it again later.
  * 4. An allowed batch is joined. If it was concurrent with an earlier compensating write, it is applied to that too.
  * 5. For a refused batch, compensation/compensations.ts adds the dot of "b" to the clock without storing the value, and
  *    writes "a" again under a new dot. In the same commit, notifying/notices.ts writes a *notice* for Ann's leaf.

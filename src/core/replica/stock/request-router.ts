@@ -62,8 +62,8 @@ export class RequestRouter {
     // The whole stock seems too small. But a replica that has just started or is catching up may lack the latest
     // additions.
     if (ledger.amount < needed) return this.#waitForCatchUp(ledger, nowMs);
-    // A fenced replica (share-manager.ts) could not spend a gift, so it asks nobody. It waits, because the fence ends when it
-    // has caught up with a member.
+    // A fenced replica (share-manager.ts) could not spend a gift, so it asks nobody. It waits, because the fence
+    // ends when it has caught up with a member.
     if (shares.isFenced(request.map)) return shares.memberLinks.length > 0 ? 'wait' : this.#waitForLink(nowMs);
     if (nowMs < request.retryMs) return 'wait';
 

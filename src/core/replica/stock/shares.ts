@@ -1,6 +1,6 @@
 /**
- * The state and the queries that all parts of the share manager (share-manager.ts) use: a cache of ledgers, what this replica
- * may do with its own shares, and which peers it can exchange shares with.
+ * The state and the queries that all parts of the share manager (share-manager.ts) use: a cache of ledgers, what
+ * this replica may do with its own shares, and which peers it can exchange shares with.
  */
 import type { Edit } from '../../../../crdts/engine/engine.ts';
 import type { Path } from '../../../../crdts/encoding/path.ts';
@@ -93,8 +93,8 @@ export class Shares {
 
   /**
    * Whether the ledger may overstate this replica's share, so that the replica must not use it. That is so while the
-   * stock has a fence (share-manager.ts). It is also so for a member that returns after it had left, and for a removed node,
-   * because their shares may have been reclaimed meanwhile.
+   * stock has a fence (share-manager.ts). It is also so for a member that returns after it had left, and for a
+   * removed node, because their shares may have been reclaimed meanwhile.
    */
   isFenced(map: Path): boolean {
     const { identity } = this.core;

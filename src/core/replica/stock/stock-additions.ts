@@ -96,7 +96,7 @@ export class StockAdditions {
   }
 
   /**
-   * Advances `#savedTime` over the additions that are saved by now. Call it after each event, and before each commit.
+   * Advances `#savedTime` over the additions that are saved by now. Call it after each input, and before each commit.
    */
   advance(): void {
     while (this.#unsavedId !== '') {

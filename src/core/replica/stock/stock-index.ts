@@ -4,8 +4,8 @@
  *
  *     i <map>            The stock is *listed* in the index, so it is reviewed when the membership changes.
  *     r <map> → amount   The app has reserved this amount. A further byte marks a standing reserve.
- *     f <map>            The stock is *fenced*: the replica may lack lines that it has written itself (share-manager.ts).
- *                        If the path is empty, all stocks are fenced.
+ *     f <map>            The stock is *fenced*: the replica may lack lines that it has written itself
+ *                        (share-manager.ts). If the path is empty, all stocks are fenced.
  *
  * Without the index, finding the stocks would take a scan of all records. A member lists every stock that has a line. A
  * leaf lists only those in which a line names it, or of which it has a standing reserve.
@@ -35,8 +35,8 @@ const NONE: Reservation = { amount: 0, isStanding: false };
 
 export class StockIndex {
   /**
-   * Whether a stock was listed when the replica started, or has been since. While it is false, reviews and fences are
-   * skipped.
+   * Whether a stock was listed when the replica started, or has been since. While it is false, fences and reviews of
+   * all stocks are skipped.
    */
   isUsed: boolean;
   readonly #store: OrderedStore;

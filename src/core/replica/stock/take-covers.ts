@@ -36,8 +36,8 @@ const REPEATS_MAX = 8;
 type Batch = readonly Arrival[];
 
 /**
- * Validates one batch, like `BatchValidator.computeResult`. The result may also apply to later batches that cover this one.
- * Returns null if the batch is postponed.
+ * Validates one batch, like `BatchValidator.computeResult`. The result may also apply to later batches that cover
+ * this one. Returns null if the batch is postponed.
  */
 export type ResultOf = (batch: Batch) => ValidationResult | null;
 

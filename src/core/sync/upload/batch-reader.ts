@@ -19,7 +19,7 @@
  * refused or may never arrive, and 'Z' must then survive. The history calls these dots *spared*.
  *
  * ⚑ upload-forwards: a record may also *forward* another writer's event that the member lacks, but only if it lists
- * nothing that this event may have replaced. The member could then keep an old value beside the event that replaced it.
+ * nothing that this event may have replaced. Otherwise the member could keep an old value beside its replacement.
  *
  * If the history has overflowed, it has *dropped* some overwritten events. For a member with rules, such an event is
  * sent as part of a neighbouring batch, where it has a dot but no effect. That is safe if no member has the event,

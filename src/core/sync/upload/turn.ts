@@ -1,7 +1,7 @@
 /**
  * Decides which link may upload, when a leaf is connected to several members that have write rules (upload.ts).
  *
- * ⚑ upload-one-validator: the leaf uploads to only one of those members, and the others get the results from that member.
+ * ⚑ upload-one-validator: the leaf uploads to only one of those members, and the others get the results from it.
  * A second member may already have later batches from the first member, and would validate against the wrong state. So
  * the leaf uploads to the second member only after it has lacked the same event for `UPLOAD_STALL_MS`.
  *

@@ -24,7 +24,7 @@
  *     off ──the member has all of the leaf's events──▶ sending
  *
  * While the upload is off, or if the member's release cannot read uploads, pushes and rounds send the leaf's writes.
- * The rules may then decide differently, as above. So an outage never turns the upload off, however long it lasts.
+ * The rules may then decide differently, as above. That is why no outage, however long, turns the upload off.
  *
  * ⚑ upload-first: while the upload is on, pushes and rounds wait until all batches are sent. They send the current
  * state of records, so they could deliver part of a later batch before the earlier ones.
@@ -262,8 +262,8 @@ export class Upload {
     // The earlier batch may be in this message or in flight, and the member could still refuse it.
     if (mayRefuse && isLacking && (writer.batches.length > 0 || !this.#outbox.isEmpty)) return null;
     if (outcomes.awaitsRefusal(info?.node ?? '')) return null;
-    // A withheld event gets its outcome only when the leaf discards it (withholding.ts), and that requires the later
-    // batches to arrive. Waiting for that outcome would be a deadlock, so the leaf looks at the events themselves.
+    // A withheld event gets its outcome only when the leaf discards it (replica/outcomes/withholding.ts), which needs
+    // the later batches to arrive. Waiting for that would be a deadlock, so the leaf looks at the events themselves.
     const isWithheld = isLacking && [...dotsOf(earlier)].some((dot) => this.#isWithheld(dot));
     return isWithheld ? { ...batch, dependsOnRefused: true } : batch;
   }

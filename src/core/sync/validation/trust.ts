@@ -32,7 +32,7 @@ export interface Trust {
   hasBudgetForFullRound(): boolean;
   /**
    * Returns false to refuse this record without refusing the others in its message. `heldCount` is the number of dots at
-   * its path that wait for the validation result of write rules, or null if the peer's writes are not validated. `covered` is as in `Seen`.
+   * its path that wait for the write rules, or null if rules do not validate the peer's writes. `covered` is as in `Seen`.
    * `asSent` has its entries as they arrived, if a payload was sent as a difference.
    */
   mayKeep(record: SentRecord, heldCount: number | null, covered: DotSet, asSent?: readonly Entry[]): boolean;

@@ -15,7 +15,7 @@ const ofAgreement =
 export const AGREEMENT: readonly Metric[] = [
   gauge(
     'agreement_state',
-    '1 for the current state: available, unavailable (no leader), conflict (founded twice) or failed (on this node).',
+    '1 for the current state: available, unavailable (no leader), conflict (bootstrapped twice) or failed (on this node).',
     ofAgreement(({ state, failure }) =>
       oneOf('state', ['available', 'unavailable', 'conflict', 'failed'], failure === null ? state : 'failed'),
     ),

@@ -6,8 +6,8 @@
  * mark.
  *
  * A `LastUndelete` remembers the backup that was last used for a prefix. Without it, repeating the command would find
- * the delete before the mistake, and undo that too. Both it and the marks are system records, so other members see
- * them.
+ * the delete before the mistake, and undo that too. That record and the marks are system records, so other members
+ * see them.
  */
 import { DeadlineHost } from '../../../../crdts/deadlines/deadline-host.ts';
 import { copyFilter, deadlineOf } from '../../../../crdts/deadlines/deadline.ts';

@@ -279,7 +279,7 @@ test('the doctor names each problem of agreement', async () => {
   expect(found({}, 'named named named named wiped')).toEqual(like(/^bad.*v4 has lost its voting state/));
   expect(found({}, 'named named recovering')).toEqual(like(/^bad.*v2.*unfinished recovery/, /until every voter/));
   expect(found({ state: 'unavailable', leader: null }, 'named absent')).toEqual(like(/^bad.*no leader/, /v1/));
-  expect(found({ state: 'conflict' })).toEqual(like(/^bad.*founded twice/));
+  expect(found({ state: 'conflict' })).toEqual(like(/^bad.*bootstrapped twice/));
   expect(found({ bytes: 7 * 2 ** 20 })).toEqual(like(/87% full/));
   expect(found({ jobCounts: { dead: 2 }, queues: [{ name: 'mail', dead: 2 }] })).toEqual(like(/2 jobs.*in mail/));
   expect(found({ failure: { code: 'StorageFull', message: 'No space' } })).toEqual(like(/^bad.*StorageFull/));

@@ -527,7 +527,7 @@ describe('watching', () => {
     expect(warnings).toEqual([]);
   });
 
-  test('a client that disconnects leaves neither its slot nor its watch behind', async () => {
+  test('a client that disconnects leaves neither its permit nor its watch behind', async () => {
     const meter = new HttpMeter();
     const attach = vi.spyOn(meter, 'attach');
     const own = await startApi({ meter });

@@ -259,7 +259,7 @@ describe('a file of the app', () => {
   });
 });
 
-test('clients that disconnect at any moment free their slots', async () => {
+test('clients that disconnect at any moment free their permits', async () => {
   // More than there may be at once.
   for (let round = 0; round < 6; round++) {
     const sockets = Array.from({ length: 100 }, () => node.raw('GET /data.bin HTTP/1.1\r\nhost: localhost\r\n\r\n'));

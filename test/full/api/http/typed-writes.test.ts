@@ -170,7 +170,7 @@ describe.each(['rules', 'push'])('with a schema from %s', (source) => {
     expect([store.has('notes/a'), rows.get('a')?.votes]).toEqual([true, 2]);
   });
 
-  test('a batch is validated by its result, and a retry by its first attempt', async () => {
+  test('a batch is checked by its result, and a retry by its first attempt', async () => {
     const { store, client, ask } = await member(source);
     const emails = (a: string, b: string) =>
       client.batch([row('people/a', { email: a }), row('people/b', { email: b })]);

@@ -110,7 +110,7 @@ test('an engine on packs stores, reports and reads what one on plain records doe
   expect(rowCount).toBeGreaterThan(runs(40));
 });
 
-test('dropping or replacing an edit of a run ends the shortcut', () => {
+test('dropping or replacing an edit of a `RowEdits` ends the shortcut', () => {
   const [id, title] = editsOfInsert(MAPS[0]!, 'a', [{ field: 'title', type: 'register', op: 'set', value: '' }]) as [
     Edit,
     Edit,
@@ -133,7 +133,7 @@ test('a batch that edits one record twice and more rows than stay decoded loses 
   expect(space.map('z').toObject()).toEqual({ n: 111 });
 });
 
-test('a follower tab can send the edits of a run', () => {
+test('a follower tab can send the edits of a `RowEdits`', () => {
   const intents = editsOfInsert(MAPS[0]!, 'a', []).map(intentOf);
   expect(structuredClone(intents).map(({ attributes }) => attributes)).toEqual([undefined]);
 });

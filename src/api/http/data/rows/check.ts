@@ -1,5 +1,5 @@
 /**
- * Collects what one request does to described rows, and then says whether the app will show them. Rows are validated as the
+ * Collects what one request does to described rows, and then says whether the app will show them. Rows are checked as the
  * whole request leaves them, so a batch may write a child before its parent, or replace a required field in two steps.
  *
  * An *issue* fails the request. A *warning* goes into the response of a write that has to stay possible, such as the first
@@ -76,7 +76,7 @@ export class CheckedRow implements ProposedRow {
   }
 }
 
-/** Returns the warnings. Without `relations`, it validates only the given values. Throws `InvalidRow`, `indexNotReady`. */
+/** Returns the warnings. Without `relations`, it checks only the given values. Throws `InvalidRow`, `indexNotReady`. */
 export function checkRows(rows: readonly CheckedRow[], relations: RowRelations | undefined): string[] {
   for (const row of rows) refuse(row, row.issues);
   if (relations === undefined) return [];

@@ -2,7 +2,7 @@
  * The notes that members keep about their compensating writes. They are system records, so all members have them and no leaf
  * does. A note is written before the event that it describes, and expires after `NOTE_MS`.
  *
- *     e <dot>            this dot is a *compensating value* of a value that a refused write had replaced (values.ts, counters.ts)
+ *     e <dot>            this dot is a *compensating value*: a copy of a value that a refused write had replaced (values.ts, counters.ts)
  *     E <chain> <from>   this stretch of a counter's chain was refused (counters.ts)
  *     Ew <leaf>          the paths at which this leaf was refused *blindly*
  *
@@ -46,7 +46,7 @@ export interface CompensatingValue {
   readonly path: Path;
   /** The dot that first held the value. For a counter, the first dot of the chain. */
   readonly original: Dot;
-  /** 1 for a compensating value of the original, 2 for a compensating value of that compensating value, and so on. */
+  /** 1 for a copy of the original, 2 for a copy of that copy, and so on. */
   readonly generation: number;
   /** The refused tombstone, if the refused write was a delete. A member with other rules may hold it. */
   readonly refused: Dot | null;
@@ -68,7 +68,7 @@ const nameOf = (actor: Actor, n: number): string => `${formatActor(actor)}.${n}.
 
 const hashOf = (path: Path): number => crc32(fromByteString(path));
 
-/** Returns what the dot is a compensating value of, if it is one. Throws `RecordDamaged`. */
+/** Returns the note about the dot, if that is a compensating value. Throws `RecordDamaged`. */
 export const compensatingValueAt = (engine: Engine, dot: Dot): CompensatingValue | undefined =>
   compensatingValueIn((path) => engine.read(path).entries, dot);
 

@@ -161,23 +161,23 @@ export class CounterCompensations {
     // A counter exists only while it has a live dot. So one empty compensating value is written if no dot would be left.
     const wouldVanish = isCounterPresent(before) && !isCounterPresent(except(entries, dropped));
     const kept = losses.filter(({ stretch }, at) => sizeOf(lengthOf(stretch)) > 0 || (wouldVanish && at === 0));
-    for (const loss of mergedIfTooMany(kept)) this.#compensatingValue(path, loss, refused);
+    for (const loss of mergedIfTooMany(kept)) this.#writeAgain(path, loss, refused);
     this.#subtract(path, subtracted.all, dropped);
-    this.#compensatingValueDifference(path, before, refused);
+    this.#writeDifference(path, before, refused);
   }
 
   /**
    * Undo tombstones can keep an addition from counting twice (crdts/types/counter-undo.ts). Compensating values are plain chains
    * without such tombstones, so their sum may differ from the value of `before`. This writes the difference as a compensating value.
    */
-  #compensatingValueDifference(path: Path, before: readonly Entry[], refused: Dot | null): void {
+  #writeDifference(path: Path, before: readonly Entry[], refused: Dot | null): void {
     const undo = before.filter(isUndoTombstone).sort(byDot).at(-1);
     if (undo === undefined) return;
     this.settle(path);
     const lost = Number(counterValue(before) - counterValue(this.#engine.read(path).entries));
     if (lost === 0) return;
     const stretch = { from: ZERO, to: sum(ZERO, excess({ plus: lost, minus: -lost }, ZERO)) };
-    this.#compensatingValue(path, { original: { actor: undo.actor, n: undo.n }, generation: 1, stretch }, refused);
+    this.#writeAgain(path, { original: { actor: undo.actor, n: undo.n }, generation: 1, stretch }, refused);
   }
 
   /**
@@ -213,7 +213,7 @@ export class CounterCompensations {
   }
 
   /** Writes the note, and then a new chain with the lost amount. */
-  #compensatingValue(path: Path, { time, ...loss }: Loss, refused: Dot | null): void {
+  #writeAgain(path: Path, { time, ...loss }: Loss, refused: Dot | null): void {
     this.#notes.describeNextEvents([{ path, refused, ...loss }]);
     const { plus, minus } = lengthOf(loss.stretch);
     this.#write(
@@ -255,7 +255,7 @@ export class CounterCompensations {
    *
    * Likewise, if Ann's 5 has been written again, Bob's tombstone does not list the compensating value. This subtracts the 5 from it.
    *
-   * Members A and B may also refuse the same reset, and each write the 5 again. A member that holds both compensating values cancels
+   * Members A and B may also refuse the same reset, and each may write the 5 again. A member that holds both compensating values cancels
    * one in the step in which they meet, so it never reads 10.
    */
   settle(path: Path): void {

@@ -45,7 +45,7 @@ export function addRepeatedRemovals(
   }
 }
 
-/** Returns the restored values that the record's removal applies to. `read` shows the records after the validation result. */
+/** Returns the restored values that the record's removal applies to. `read` shows the records after the validation result is carried out. */
 function restoredIn(
   { identity }: Core,
   leaf: string,

@@ -1,7 +1,7 @@
 /**
  * Keeps a leaf from taking a refused addition for accepted, at a member that did not validate it.
  *
- * 1. Member A refuses Ann's addition to a counter. It writes a compensating write, and then a notice for Ann.
+ * 1. Member A refuses Ann's addition to a counter. It makes a compensating write, and then writes a notice for Ann.
  * 2. A counter keeps the refused dot (../compensation/counters.ts). Member B receives that record, but not yet the
  *    notice.
  * 3. Ann's leaf connects to B. B's clock has her dot and there is no notice, so her write would count as saved.

@@ -1,6 +1,6 @@
 /**
  * Stands between one link's receiver and the engine. If the peer is a leaf whose writes must be validated, it joins or
- * reverts one batch after the other. For every peer, it reports joined records to the compensating writes.
+ * reverts one batch after the other. For every peer, it reports joined records to `Compensations`.
  *
  *     an upload (src/core/sync/upload/): whole batches, in order ─▶ batch-validator.ts
  *     pushes and rounds: records in any order ─▶ held-records.ts ─▶ batch-validator.ts
@@ -208,7 +208,7 @@ export class LinkGate implements Gate {
   // ---------------------------------------------------------------- compensating writes
 
   /**
-   * Joins records without a validation result, as those of another member. If there are compensating writes, it applies to them the
+   * Joins records without validating them, as those of another member. If there are compensating writes, it applies to them the
    * concurrent writes among these records (`Compensations.follow`).
    */
   joinAll(records: readonly SentRecord[], apply: Apply, covered: DotSet): void {

@@ -323,7 +323,7 @@ export class HeldRecords {
       const events = batch.flatMap(({ event }) => event ?? []);
       const isQueued = this.#waiting.queueIfBlocked(events, this.#core.engine.clock, isWaiting);
       if (isQueued) isWaiting = true;
-      // A batch is postponed without a validation result in three cases. It or an earlier one is queued in `#waiting`, the rules could
+      // A batch is postponed without being validated in three cases. It or an earlier one is queued in `#waiting`, the rules could
       // not validate an earlier one, or another member may have refused it.
       const isBlocked = isWaiting || hasUncheckedBatch() || awaitsRefusalElsewhere(batch);
       const outcome = isBlocked ? 'postponed' : this.#decide(batch, resultOf);
@@ -414,8 +414,8 @@ export class HeldRecords {
   #scheduleResult(result: ValidationResult): NextStep {
     const refusesReset = result.refusal !== null && result.changed.some(endsChain);
     const turnStep = refusesReset ? this.#turns.advance() : 'proceed';
-    const validateStep = this.#validator.scheduleResult(result, this.#link.peer.ahead);
-    if (validateStep === 'proceed' && turnStep === 'proceed') return 'proceed';
+    const validatorStep = this.#validator.scheduleResult(result, this.#link.peer.ahead);
+    if (validatorStep === 'proceed' && turnStep === 'proceed') return 'proceed';
     this.#core.count('rules: postponed');
     return 'postpone';
   }

@@ -1,5 +1,5 @@
 /**
- * Notes what a member knows about a record just before it joins it. The compensating writes need that afterwards, to tell
+ * Notes what a member knows about a record just before it joins it. `Compensations` needs that afterwards, to tell
  * whether the sender had replaced the original of a compensating value (values.ts).
  */
 import { type Clock, clockOf, type DotSet } from '../../../../../crdts/causality/clock.ts';

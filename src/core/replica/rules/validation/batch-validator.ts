@@ -166,7 +166,7 @@ export class BatchValidator {
   }
 
   /**
-   * Decides whether the validation result is carried out now. If missing events could matter to the validation result, this advances the wait
+   * Decides whether the validation result is carried out now. If missing events could matter to it, this advances the wait
    * for them, which may send messages. `lacking` is what the leaf had seen and this member lacked.
    */
   scheduleResult({ changed, refusal, revivals }: ValidationResult, lacking: Clock): NextStep {

@@ -1,17 +1,17 @@
 /**
- * Makes a validation result wait for events of other nodes that the leaf has and this member lacks (batch-validator.ts).
+ * Makes a validation wait for events of other nodes that the leaf has and this member lacks (batch-validator.ts).
  *
  * 1. Ann writes the title "a" through member A, and Bob's leaf receives it.
  * 2. Bob overwrites it, and sends that write to member B, which does not have "a" yet. The rules refuse it.
  * 3. If B reverted it now, B could not write "a" again. Bob's leaf has dropped that dot, and would never get it back.
- * 4. So B postpones the validation result until Ann's event has arrived.
+ * 4. So B postpones the batch until Ann's event has arrived.
  *
  * The event may never arrive: after a restore from a backup, all members may have lost it. So B asks the other members
  * whether they have it (inquiries.ts).
  *
  *     no wait ──events are missing──▶ asking ◀──▶ answered: all other members lack them
  *
- * A validation result proceeds when the awaited events have arrived. It also proceeds when the wait is `answered` and has timed
+ * A validation proceeds when the awaited events have arrived. It also proceeds when the wait is `answered` and has timed
  * out. There is no timer: the leaf sends a postponed batch again, and each attempt calls `advance`.
  */
 import { Clock } from '../../../../../crdts/causality/clock.ts';

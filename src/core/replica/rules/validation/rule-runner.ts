@@ -2,8 +2,8 @@
  * Runs the app's write rules on one batch, for evaluator.ts. rule.ts defines what a rule is given and may answer.
  *
  *     check ─▶ #runOnce ─┬─▶ #withEffectOnCompensatingValues, #viewOf    what the rules see of each record
- *                        ├─▶ #propose                          the `ProposedBatch`, with its reader
- *                        └─▶ #firstRefusal                     asks the questions of `questionsOf` in turn
+ *                        ├─▶ #propose                                    the `ProposedBatch`, with its reader
+ *                        └─▶ #firstRefusal                               asks the questions of `questionsOf` in turn
  *
  * The rules are the app's code, and may have bugs. A rule that throws, or gives no valid answer, refuses the batch.
  * Their reads are counted here, because a leaf pays for them (src/core/sync/validation/rewrite-budget.ts).
@@ -148,7 +148,7 @@ export class RuleRunner {
     const settled = this.#withEffectOnCompensatingValues(submitted);
     const view = this.#viewOf(context.whole, context.nowMs);
     const changes = view?.forRules(settled) ?? settled;
-    // The view may have left out all changes that need validating.
+    // The view may have left out all changes that need validation.
     const first = changes.find(this.needsValidation);
     if (first === undefined) return null;
 
@@ -177,7 +177,7 @@ export class RuleRunner {
     return changes.map((each) => (notes.mayExist && isCounter(each.path) ? counters.settled(each) : each));
   }
 
-  /** Returns what the rules are given. `reader.after` has all `changes`, also those that need no validating. */
+  /** Returns what the rules are given. `reader.after` has all `changes`, also those that need no validation. */
   #propose(changes: readonly Change[], context: ValidationContext, mayDiscard: boolean): ProposedBatch {
     const { token, leaf, earlier, nowMs } = context;
     const { restores, recordsAt } = this.#parts;
