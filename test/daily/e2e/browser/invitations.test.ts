@@ -129,7 +129,8 @@ test.skipIf(!hasCaddy)('team: the operator invites the first user, who invites t
   await signIn(ann, invitation, 'Cy');
   await ann.sees(ann.page.getByRole('alert'), 'expired or was used');
   await ann.page.goto('about:blank');
-  await signIn(ann, deviceLink, 'Bob');
+  await ann.page.goto(deviceLink);
+  await ann.click('Sign in as Bob');
   await ann.go('Kitchen');
   await eventually(async () => expect(await ann.tasks()).toMatchObject([{ title: 'Order tea', done: true }]));
 

@@ -205,7 +205,9 @@ test.skipIf(!hasCaddy || !hasPostgres)(
     await eventually(async () => {
       const select = <Row>(what: string) => postgres.query<Row>(`SELECT ${what} WHERE space = $1`, [space]);
       expect(byTitle(await select<ShownTask>('title, done, assignee FROM hearsay.tasks'))).toEqual(byTitle(expected));
-      expect(await select('"user", role FROM hearsay.members')).toEqual([{ user: 'ann', role: 'owner' }]);
+      // A removed user keeps a row without a role.
+      const roles = await select<{ user: string; role: string | null }>('"user", role FROM hearsay.members');
+      expect(Object.fromEntries(roles.map(({ user, role }) => [user, role]))).toEqual({ ann: 'owner', bob: null });
       expect(await postgres.query('SELECT * FROM hearsay.mirror_problems')).toEqual([]);
     });
     const [file, restored] = [join(app, 'cluster.backup'), join(app, 'restored')];
