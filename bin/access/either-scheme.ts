@@ -1,4 +1,7 @@
-/** Reaches a local node whether or not it uses TLS. An image's health check is written before anybody knows that. */
+/**
+ * Reaches a node on this machine whether or not it uses TLS. For example, the health check in ops/Dockerfile is fixed
+ * when the image is built, before anybody knows whether the node will have a certificate.
+ */
 import { type Client, ClientError } from '../../src/api/client/index.ts';
 import { connect, type NodeAddress, parseNodeUrl } from './client.ts';
 import { isLoopbackHost } from '../system/platform.ts';
@@ -15,8 +18,10 @@ export async function askWithEitherScheme<Answer>(
     return await ask(connect(address));
   } catch (error) {
     if (!isUnreachable(error) || url.protocol !== 'http:' || !isLoopbackHost(url.hostname)) throw error;
+    // `url.port` is empty for port 80. The second attempt must use the same port, and not the https default of 443.
     const secure = `https://${url.hostname}:${url.port || 80}${url.pathname}`;
     return ask(connect({ ...address, url: secure })).catch((second: unknown) => {
+      // If neither scheme answers, the first error is thrown, because it names the URL that the caller gave.
       throw isUnreachable(second) ? error : second;
     });
   }

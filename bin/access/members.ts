@@ -1,4 +1,7 @@
-/** Finds the member that an argument names, and an address at which it answers. */
+/**
+ * Finds the member that a command-line argument names, and an address at which it answers. `via` is the node that the
+ * command asks for the list of members. Its token is also sent to each address that is tried.
+ */
 import { isIP } from 'node:net';
 import type { Member, Status } from '../../src/api/client/index.ts';
 import { problemsWith } from '../../src/api/diagnosis/network.ts';
@@ -12,7 +15,7 @@ import { note, oneLine } from '../output/output.ts';
 /** The minimum length of an id prefix. */
 export const PREFIX_MIN = 4;
 
-/** A member may advertise addresses in networks that drop this machine's packets. */
+/** The timeout of each request here. A member may advertise addresses in networks that drop this machine's packets. */
 const PROBE_MS = 10_000;
 
 /** The most members that an error lists. */
@@ -45,7 +48,7 @@ export const isAddress = (argument: string): boolean =>
 /** Returns the URL of the member that the node at `via` knows as `argument`. Any other argument is a URL or a host. */
 export async function urlOfNode(argument: string, via: NodeAddress): Promise<string> {
   if (isAddress(argument)) return argument;
-  // Host names must also work on a machine that runs no node.
+  // A failure to list the members is ignored, because a host name must also work on a machine that runs no node.
   const members = await connect(via)
     .members({ signal: AbortSignal.timeout(PROBE_MS) })
     .catch(() => []);
@@ -58,7 +61,8 @@ export async function urlOfNode(argument: string, via: NodeAddress): Promise<str
   const { node, name, role, isSelf, addresses } = memberOf(members, argument);
   if (isSelf) return via.url;
   const sharedName = addresses.some((url) => /^(https|wss):/.test(url)) ? await sharedNameOf(node, via) : undefined;
-  // The token goes to these addresses, so those that a leaf claims are not used. A name is often also a host name.
+  // Each request carries the token, so the addresses that a leaf claims are not tried. The name is tried last, if the
+  // user typed it, because a node's name is often also its host name.
   for (const url of [...(role === 'member' ? addresses : []), ...(name === argument ? [name] : [])]) {
     try {
       if (sharedName !== undefined) acceptSharedName(url, sharedName);
@@ -72,7 +76,7 @@ export async function urlOfNode(argument: string, via: NodeAddress): Promise<str
   throw new Failure(EXIT.unreachable, 'Unreachable', text, { hint: withOwnCommands(await causeOf(node, via), via) });
 }
 
-/** Returns the diagnosis of the node at `via`, if it cannot reach the member either. */
+/** Returns a hint for an unreachable member: the problem that the node at `via` has with it, or else general advice. */
 async function causeOf(node: string, via: NodeAddress): Promise<string> {
   const reported = await statusAt(via);
   const [problem] = reported === undefined ? [] : problemsWith(shownStatus(reported), node, WORDING);
@@ -86,7 +90,10 @@ const statusAt = (via: NodeAddress): Promise<Status | undefined> =>
     .status({ signal: AbortSignal.timeout(PROBE_MS) })
     .catch(() => undefined);
 
-/** Returns the name under which a member serves its app, if the node at `via` tells it. */
+/**
+ * Returns the multicast DNS name under which a member serves its app, if the node at `via` reports one. The member's
+ * TLS certificate may list that name and not its IP address (see `acceptSharedName`).
+ */
 async function sharedNameOf(node: string, via: NodeAddress): Promise<string | undefined> {
   return (await statusAt(via))?.appServers?.find((server) => server.node === node)?.mdns?.name;
 }
@@ -101,7 +108,7 @@ async function checkHost(host: string, via: NodeAddress, members: readonly Membe
     if (code !== 'Unreachable' && !signal.aborted) return;
     const current = members.filter(({ role, status }) => role === 'member' && status !== 'removed');
     const distinct = namesOf(current);
-    // A name that several members share would be refused.
+    // `memberOf` refuses a name that several members share, so the hint shows the start of their ids instead.
     const names = current.map(({ node, name }) => (distinct.get(node) === name ? oneLine(name) : node.slice(0, 8)));
     const more = names.length > NAMES_MAX ? ` and ${names.length - NAMES_MAX} more` : '';
     const text = `No member is called '${oneLine(host)}', and no node answers at that host name. ${message}`;

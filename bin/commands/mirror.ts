@@ -1,4 +1,7 @@
-/** `hearsay mirror`: runs `hearsay/mirror` with a client, until a signal stops it. */
+/**
+ * `hearsay mirror`: keeps a copy of the cluster's data in Postgres. It runs `hearsay/mirror` with an HTTP client, until
+ * a signal stops it or, with `--once`, until the copy has caught up. bin/definitions/mirror.ts defines the flags.
+ */
 import { type ColumnType, mirror } from '../../src/app/mirror/index.ts';
 import { connect, type NodeAddress } from '../access/client.ts';
 import { usageFailure } from '../output/failure.ts';
@@ -25,11 +28,13 @@ export interface MirrorCommandOptions extends NodeAddress {
 }
 
 export async function runMirror(options: MirrorCommandOptions): Promise<void> {
+  // The options in `rest` reach `mirror` unchanged, so their names must match those of its `MirrorOptions`.
   const { collections: file, collection: names = [], type = [], logLevel, json, ...rest } = options;
   const types = Object.fromEntries(type.map(typeOf));
   const collections = [...(file === undefined ? [] : await collectionsIn(file)), ...names];
   const logger = json === true ? createLogger(logLevel, false) : createLogger(logLevel);
   const { spaces = '' } = options;
+  // A pattern that begins with a wildcard leaves no prefix to suggest, so the hint spells out the empty prefix.
   const hint = wildcardHint(spaces, /^[*%]/.test(spaces) ? "--spaces ''" : '--spaces');
   if (hint !== undefined) logger.warn({}, hint);
   const stopping = new AbortController();

@@ -1,4 +1,8 @@
-/** `hearsay spaces move`: moves the keys under a prefix from the default space into a named one. */
+/**
+ * `hearsay spaces move`: moves the keys under a prefix from the default space into a named one. A member does the work
+ * (src/api/http/routes/move.ts), and this file reports it. Write rules do not validate moved records. The command warns
+ * of that, and then moves the records anyway.
+ */
 import type { LeftRecord, MoveResult } from '../../src/api/client/index.ts';
 import { connect } from '../access/client.ts';
 import { jsonText } from '../output/controls.ts';
@@ -17,20 +21,22 @@ export interface MoveOptions extends NodeOptions {
   readonly prefer?: 'source' | 'target';
   readonly addCounters?: boolean;
   readonly skipRules?: boolean;
-  /** ms */
+  /** How long each step of the move waits for a quorum, in ms. */
   readonly timeout?: number;
 }
 
 export async function move(options: MoveOptions): Promise<void> {
   const { json, prefix, to, keepPrefix, prefer, addCounters, skipRules, timeout } = options;
-  // It usually comes from an unset shell variable.
+  // An empty prefix would match every key, and usually comes from an unset shell variable.
   if (prefix === '') throw usageFailure('--prefix is empty.', 'Pass the prefix of the keys to move, such as team:7/.');
   const client = connect(options);
   using progress = new Progress('move', 'records');
   const settings = { prefix, to, keepsPrefix: keepPrefix, prefer, addsCounters: addCounters, timeoutMs: timeout };
   const attempt = (stopsAtRules: true | undefined): Promise<MoveResult> =>
     client.spaces.move({ ...settings, stopsAtRules, onProgress: ({ moved }) => progress.show(moved) });
-  // The first attempt only finds out whether to warn. It is refused before anything moves.
+  // If the members have no write rules, the first attempt does the whole move. If they have, `stopsAtRules` makes it
+  // fail before anything moves, so that the warning comes first. A member of 0.3.0 or earlier rejects that option as an
+  // unknown field, and only its message shows that. In both cases, a second attempt moves without the option.
   const result = await attempt(skipRules ? undefined : true)
     .catch((error: unknown) => {
       const { code, message } = failureOf(error);
@@ -50,7 +56,7 @@ export async function move(options: MoveOptions): Promise<void> {
 const RULES_WARNING =
   'The members have write rules, which do not validate the moved records. Check the data in the space. --skip-rules omits this warning.';
 
-/** The errors after which the same command may succeed. */
+/** The codes of transient errors, after which the same command may succeed. */
 const PASSING = ['QuorumNotReached', 'OutcomeUnknown', 'SpaceUnavailable', 'Overloaded', 'Closing', 'Unreachable'];
 
 function withHint(error: unknown): unknown {

@@ -1,4 +1,10 @@
-/** `hearsay placement`: each member's share of the slots, and the unfinished moves, grouped by member. */
+/**
+ * `hearsay placement`: each member's share of the slots, and the unfinished moves, grouped by member.
+ *
+ * OWNED counts the slots that should be on a member. READY, PENDING and DRAINING count its slots by its state as their
+ * holder: it has the data, is still fetching it, or is handing it over (src/core/spaces/hand-over.ts). IN PLACE is the
+ * part of the owned slots that is no longer moving in. STANDING is an `Eligibility` (src/core/spaces/summary.ts).
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Client, SpacesSummary, Status } from '../../src/api/client/index.ts';
 import { hasSites } from '../../src/api/diagnosis/spaces.ts';
@@ -12,7 +18,7 @@ import { counted, moveCountOf, spacesFacts, spacesProblemLines, unfinishedText }
 
 export interface PlacementOptions extends NodeOptions {
   readonly wait?: boolean;
-  /** ms. Default: no limit. */
+  /** How long `--wait` waits, in ms. Default: no limit. */
   readonly timeout?: number;
 }
 
@@ -36,7 +42,8 @@ export async function placement({ json, wait, timeout, ...options }: PlacementOp
 export async function statusWithSpaces(client: Client, signal?: AbortSignal): Promise<StatusWithSpaces> {
   const status = await client.status({ signal });
   if (status.spaces !== undefined) return { ...status, spaces: status.spaces };
-  // The node's error says why it has no spaces.
+  // This request is made for its error, which says why the node has no spaces. If it succeeds, spaces have been enabled
+  // meanwhile, so the status is read again.
   await client.spaces.placement({ signal });
   return (await client.status({ signal })) as StatusWithSpaces;
 }
@@ -53,7 +60,7 @@ async function settle(client: Client, isJson = false, timeoutMs = Number.POSITIV
   }
 }
 
-/** Without a terminal, progress is a line at this interval. */
+/** The interval at which problems are reported and, without a terminal, a line of progress is printed. */
 const LINE_MS = 10_000;
 
 /** Shows the progress of moves on standard error, and says why if they are stuck. */
@@ -65,14 +72,17 @@ export class MoveProgress implements Disposable {
   #lineMs = performance.now();
   #reportedProblem = '';
 
-  /** With `--json`, standard error has only JSON. */
+  /** Pass `isQuiet` with `--json`, because standard error must then have only JSON. It omits the lines of text. */
   constructor(label: string, isQuiet = false) {
     this.#bar = new Progress(label, 'moves');
     this.#label = label;
     this.#isQuiet = isQuiet;
   }
 
-  /** `unsentCount` is the number of other writes that are left to hand over. */
+  /**
+   * `hearsay leave` passes `unsentCount`, the number of writes that the member must still hand over. The bar adds them
+   * to the moving slots and the guest copies.
+   */
   show(status: Status, unsentCount = 0): void {
     const { spaces } = status;
     const left = unsentCount + (spaces === undefined ? 0 : moveCountOf(spaces) + spaces.local.guests);

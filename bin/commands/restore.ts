@@ -41,6 +41,7 @@ export async function restoreFiles(
   const who =
     keepId === true ? `restored ${name} with its original id` : `restored ${name} as new node ${node.slice(0, 8)}`;
   const events = `${exactCountText(dots)} events${restored.spaces === undefined ? '' : ' in the default space'}`;
+  // `unheard` lists the members whose writes the backup may lack. The one that was heard longest ago comes first.
   await print(`${dir}: ${who}, as of ${new Date(unheard?.[0]?.heardMs ?? createdMs).toISOString()}, ${events}`);
   if (unheard !== undefined) warn(`The backup may lack ${unheardText(unheard, WORDING)}.`);
   const { commandFor } = await explainStart(dir, restored);
@@ -56,14 +57,16 @@ export async function restoreFiles(
   );
 }
 
-/** Prints the command that starts the node, and what it cannot know. */
+/** Prints the command that starts the restored node, and the flags that the user may have to add to it. */
 async function explainStart(dir: string, { of, role, space, hasKey }: Restored): Promise<RestoredStart> {
   await using store = await openReadOnly({ dir });
   const { members } = store.status();
   const original = members.find(({ node }) => node === of.node)?.addresses ?? [];
   const peers = members.filter(({ isCurrent, isSelf }) => isCurrent && !isSelf).flatMap(({ addresses }) => addresses);
+  // If the backup does not say whether the cluster had a key, an address beyond loopback implies one, because a member
+  // without a key listens only on loopback. Otherwise `needsKey` is undefined, which means unknown.
   const needsKey = hasKey ?? (isReachable([...original, ...peers]) || undefined);
-  // A member dials the members that its store lists, so it needs no --join.
+  // A member dials the members that its store lists, so it needs --join only if the store lists no address of theirs.
   const join = peers.length === 0 ? ['Add --join with the URL of a member.'] : [];
   if (role === 'leaf') {
     const holding = space === undefined ? await portFlag(PORT_DEFAULT, false) : { space: [space] };

@@ -3,10 +3,14 @@ import { createInterface } from 'node:readline';
 import { EXIT, Failure, usageFailure } from '../output/failure.ts';
 import { shellSession } from '../shell/session.ts';
 
-/** In the shell, standard input holds the next commands. */
+/** Whether the user can be asked. In `hearsay shell`, standard input holds the next commands, so it cannot be read. */
 export const canAsk = (): boolean => process.stdin.isTTY === true && shellSession() === undefined;
 
-/** For a destructive command. `what` names the action, such as "Recovery". Throws unless the user types `word` on a terminal. */
+/**
+ * Guards a destructive command. `what` names the action, such as "Recovery". Throws unless the user types `word` on a
+ * terminal. The errors say that nothing was changed and suggest `--yes`, so call it before any change, and only if that
+ * flag is absent.
+ */
 export async function confirm(what: string, word: string): Promise<void> {
   if (!canAsk()) throw usageFailure(`${what} needs confirmation. Nothing was changed.`, 'To confirm, add --yes.');
   if ((await answerTo(`Type "${word}" to continue: `)) !== word) throw cancelled();

@@ -49,7 +49,11 @@ export interface FileDownload {
   readonly chunks: AsyncGenerator<Uint8Array, void>;
 }
 
-/** The node is silent while it stores an upload. A slow member can hold it back to 250 kB/s. */
+/**
+ * How much longer than the usual idle timeout an upload waits, because the node sends nothing while it stores the file.
+ * A slow member can throttle that to 250 bytes per ms (src/runtime/files/contents.ts), and this is the time that the
+ * largest file then takes.
+ */
 const STORING_MS = FILE_BYTES_MAX / 250;
 
 export class RemoteFiles extends Opaque {
@@ -143,6 +147,8 @@ export class RemoteFiles extends Opaque {
     return { info, chunks: this.#chunks(info, clamp(start), clamp(end), options) };
   }
 
+  // Resumes the download when its connection breaks. An attempt that delivered no bytes is not repeated, so the loop
+  // always ends.
   async *#chunks(
     info: RemoteFile,
     start: number,
@@ -171,9 +177,11 @@ export class RemoteFiles extends Opaque {
     end: number,
     signal: AbortSignal | undefined,
   ): AsyncGenerator<Uint8Array, void> {
+    // `file` is the id of this version of the file, and its ETag. `if-match` keeps a resumed download from mixing the
+    // bytes of two versions.
     const headers = { 'if-match': `"${file}"`, ...(end - start < size && { range: `bytes=${start}-${end - 1}` }) };
     const { url, status, chunks } = await this.#sender.open('GET', pathOf(key), { headers, signal });
-    // A proxy may have dropped the range.
+    // A proxy may have dropped the `range` header. The response then has the whole file, and the range is cut out here.
     let at = status === 206 ? start : 0;
     for await (const chunk of chunks) {
       const wanted = chunk.subarray(Math.max(0, start - at), Math.max(0, end - at));
@@ -193,9 +201,12 @@ export class RemoteFiles extends Opaque {
 
 const pathOf = (key: string): string => `/v1/files/${keySegment(key)}`;
 
-/** Keeps a second attempt, at another node, from storing the rest of a stream as the file. */
+/**
+ * A stream that can be read only once. The client may repeat a failed request at another node (failover.ts). That
+ * attempt would read only the rest of the stream, and store it as the whole file, so it throws instead.
+ */
 class OnceStream implements AsyncIterable<Uint8Array> {
-  /** Why the stream could not be read. `fetch` reports that as a network error. */
+  /** Why the stream could not be read. `put` throws this error, because `fetch` reports only a network error. */
   failure: unknown;
   readonly #source: AsyncIterable<Uint8Array>;
   #hasBegun = false;

@@ -7,8 +7,13 @@
  *
  * `answer` runs these steps in order. It throws errors, and the entry point turns them into responses.
  *
+ * `authorize` is the app's function that gives a user rights in a named space that the token does not cover
+ * (src/runtime/spaces/rights/space-rights.ts). A request that must wait for it takes its permit before its permissions
+ * are checked, so that waiting requests count towards the limits. An in-process call takes no permit.
+ *
  * Invariants: at most 1 KiB of an unauthenticated body is read, or 17 KiB to sign in. A stream ends when its token
- * expires or is revoked, and any request when `authorize` takes a right away.
+ * expires or is revoked. Any request is aborted when `authorize` takes its right away, or when a key rotation drops the
+ * cluster key of its token.
  */
 import type { IncomingMessage } from 'node:http';
 import { setImmediate as nextTurn } from 'node:timers/promises';
@@ -108,7 +113,10 @@ export class Pipeline {
   readonly permits = new RequestPermits();
   readonly #parts: PipelineParts;
   readonly #context: Context;
-  /** The verified token of each permit. In a named space, the permit's own caller has only the rights there. */
+  /**
+   * The claims of each permit's token, as the keyring returned them. The keyring recognises them by object identity.
+   * `permit.caller.token` cannot serve, because in a named space it may be another object, with only the rights there.
+   */
   readonly #tokens = new WeakMap<RequestPermit, object>();
   #tokenTimer: NodeJS.Timeout | undefined;
   #isClosing = false;
@@ -135,6 +143,7 @@ export class Pipeline {
     };
   }
 
+  /** Whether a key rotation has dropped the cluster key with which this token was verified. */
   #hasKeyEnded(token: object | null | undefined): boolean {
     return !!token && this.#parts.admission.authority?.keyring.hasEnded(token) === true;
   }
@@ -148,7 +157,10 @@ export class Pipeline {
     return visit.route?.hasUpload ? reply.catch((error: unknown) => this.#uploadFailed(visit, error)) : reply;
   }
 
-  /** A stream is aborted without a reason, but the client of an upload still waits for one. */
+  /**
+   * Turns the `AbortError` of an upload into an error for its client, who still waits for a response. An upload counts
+   * as a stream, and `#endStreams` and `close` abort streams without a reason.
+   */
   #uploadFailed({ permit }: Visit, error: unknown): never {
     if (permit === undefined || (error as Error | undefined)?.name !== 'AbortError') throw error;
     if (!hasEnded(permit.caller, this.#parts.admission.authority)) throw closing();
@@ -156,19 +168,24 @@ export class Pipeline {
   }
 
   async #answer(visit: Visit): Promise<Reply> {
-    // A forwarded request carries this form too, because the holder may be older than this member.
+    // Names that the client put in the query return to the path. A request is forwarded with this URL too, because the
+    // holder may run an earlier release, which does not accept names in the query.
     const url = namesIntoPath(visit.url);
     const target = parseTarget(url);
     const { route, space, part } = findRoute(visit.method, target);
     visit.route = route;
     const isForwarded = visit.forwardedFor !== undefined;
+    // `known` is the authenticated caller. `listed` has the rights that its token gives for this route and space, and
+    // is undefined if the token does not cover the space. `caller` has the rights that apply, which `authorize` gives
+    // in that case.
     const known = this.#callerOf(visit, route);
-    // The forwarder has sent the rights inside the space.
+    // The member that forwards a request has already narrowed the caller's rights to those inside the space.
     const listed = isForwarded ? known : callerFor(known, route, space);
     const caller = listed ?? (await this.#authorize(visit, route, known, space as string));
     checkMode(caller, route);
     const query = new Query(target.query, route.query);
     checkPrefix(caller, route, part, query);
+    // If `listed` is undefined, `#authorize` has taken the permit already.
     if (listed !== undefined && (visit.request !== null || isForwarded)) this.#letIn(visit, route, caller);
     if (known.token !== null && visit.permit !== undefined) this.#tokens.set(visit.permit, known.token);
     if (route.isUserExport && caller.token?.user !== undefined) this.permits.holdExport(visit.permit as RequestPermit);
@@ -180,9 +197,10 @@ export class Pipeline {
     if (sent !== undefined && 'bytes' in sent && permit !== undefined) this.permits.holdBody(permit, sent.bytes.length);
     const isKeyed = headers[OPERATION_HEADER] !== undefined && permit !== undefined;
     if (isKeyed && this.#parts.hasStalledRecently?.() === true) await this.#dropIfAbandoned(visit);
-    // `authorize` may have taken the right away while the body arrived.
+    // `authorize` may have taken the right away while the body arrived, which aborts the signal.
     if (listed === undefined) signal().throwIfAborted();
-    // A client can hold back its body until the key has been replaced, and would then get a token of the new one.
+    // A client can delay its body until the cluster key of its token has been dropped. Without this check, a route that
+    // issues tokens would then give that client a token of the new key.
     if (this.#hasKeyEnded(known.token)) throw keyEnded();
     const decoded = sent === undefined ? {} : 'json' in sent ? sent.json : decodeBody(sent);
     const unwrapped = route.unwrap?.(decoded, query.text('type'));
@@ -219,12 +237,15 @@ export class Pipeline {
   /** Public routes, such as health checks, need no authentication and still respond during shutdown. */
   #callerOf({ request, bearer, forwardedFor }: Visit, { needs }: Route): Caller {
     if (needs === 'nobody') return OWNER;
-    // The fact tells a client that it may send a write to another node.
+    // `hasRun: false` tells the client that nothing was written, so it may send the write to another node.
     if (this.#isClosing) throw closing({ hasRun: false });
     return request === null ? (forwardedFor ?? OWNER) : callerOf(request, this.#parts.admission, bearer);
   }
 
-  /** Asks for the rights in a space that the token does not cover. The request has its permit while it waits. */
+  /**
+   * Asks the app's `authorize` for the caller's rights in a space that the token does not cover. The request takes its
+   * permit first, and is aborted if those rights later shrink or cannot be confirmed.
+   */
   async #authorize(visit: Visit, route: Route, caller: Caller, space: string): Promise<Caller> {
     const spaces = this.#parts.spaces();
     if (spaces === undefined) throw spaceNotCovered(space);
@@ -239,13 +260,13 @@ export class Pipeline {
     return callerAs(grant);
   }
 
-  /** Throws `Overloaded`. */
+  /** Starts the request's trace span and takes its permit. Throws `Overloaded`. */
   #letIn(visit: Visit, route: Route, caller: Caller): void {
     visit.span = this.#beginSpan(visit, route);
     visit.traceparent = visit.span?.traceparent ?? visit.traceparent;
     const isStream = route.answer.type === 'events' || route.answer.type === 'bytes' || route.hasUpload === true;
     const kind: Kind = isStream ? 'stream' : 'request';
-    // A stream that only reads can be resumed or repeated.
+    // A stream that only reads can be resumed or repeated, so it may be aborted to make room for another user.
     const isRevocable = kind === 'stream' && route.method === 'GET';
     visit.permit =
       route.needs === 'nobody'
@@ -264,14 +285,16 @@ export class Pipeline {
   }
 
   /**
-   * Throws if the client of a keyed write has gone. While this process was stalled, the client may have repeated the write at
-   * another member, and made later ones. This attempt would be the newest of them, and so overwrite those.
+   * Throws if the client of a write with an idempotency key has disconnected. While this process was stalled, the
+   * client may have repeated the write at another member, and then made later writes. This attempt would get the newest
+   * timestamp, and so overwrite those later writes.
    *
    * Call it only after a stall, because a client that has closed just its sending side looks the same.
    */
   async #dropIfAbandoned({ request, signal }: Visit): Promise<void> {
     const isGone = signal();
-    // The end of the connection is read after the request, in the next poll. That comes between these two turns.
+    // Node reads the end of the connection after the request, in the next poll phase of the event loop. Waiting for two
+    // turns ensures that this phase has run.
     await nextTurn();
     await nextTurn();
     isGone.throwIfAborted();
@@ -324,7 +347,10 @@ export const closing = (facts?: { readonly hasRun: false }): HearsayError =>
 const keyEnded = (): HearsayError =>
   new HearsayError('TokenRefused', 'The cluster key of the token has ended during the request. Get a new token.');
 
-/** The retry learns whether the right is lost, or the app has only failed to answer. */
+/**
+ * The error for a request whose right from `authorize` has changed or was not confirmed. It does not say that the right
+ * is lost, because the app may only have failed to answer. A retry finds out which of the two happened.
+ */
 function rightsChanged({ method, needs }: Route, space: string): HearsayError {
   const text = `The user's right to the space ${JSON.stringify(space)} was not confirmed while the request ran.`;
   if (method === 'GET' || needs === 'read') return new HearsayError('AuthorizeFailed', `${text} Retry.`, { space });

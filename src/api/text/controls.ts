@@ -4,11 +4,16 @@
  * safe to display later.
  */
 
-/** C0 controls except tab and line feed, DEL, C1 controls, and bidirectional overrides. */
+/**
+ * The *steering* characters, which can move the cursor or reorder text: C0 controls except tab and line feed, DEL, C1
+ * controls, and bidirectional embeddings, overrides and isolates. Add any new character above U+001F to `LEFT_IN_JSON`
+ * too.
+ */
 const STEERING = /[\u0000-\u0008\u000b-\u001f\u007f-\u009f\u202a-\u202e\u2066-\u2069]/;
 const ALL_STEERING = new RegExp(STEERING, 'g');
 /**
- * The ones that `JSON.stringify` does not escape, plus U+2028 and U+2029, which some programs treat as line endings.
+ * The steering characters that `JSON.stringify` does not escape, plus U+2028 and U+2029, which some programs treat as
+ * line endings.
  */
 const LEFT_IN_JSON = /[\u007f-\u009f\u2028-\u202e\u2066-\u2069]/g;
 

@@ -25,7 +25,8 @@ export function useQueryAcross<F extends Fields, I extends Include = Nothing>(
     throw invalidOption('useQueryAcross() takes an array of the names of spaces.');
   const { spaces, isOpening, unopened } = useOpenSpaces(names);
   const answer = queryAcross(spaces, definition, options);
-  // Each part keeps its identity, also if an inline function makes a new query in every render.
+  // Each part is selected separately, so that `useLive` keeps its identity while its contents are equal, even if an
+  // inline function in `options` makes a new query in every render.
   const rows = useLive(answer, rowsIn);
   const count = useLive(answer, countIn);
   const isLoading = useLive(answer, isLoadingIn) || isOpening;
@@ -42,10 +43,13 @@ const isLoadingIn = ({ isLoading }: RowsAcross<unknown>): boolean => isLoading;
 function useOpenSpaces(names: readonly string[]): Opened {
   const store = useStore();
   const open = useMemo(() => new OpenSpaces(store), [store]);
+  // An inline list is a new array in every render, so the memo depends on its contents.
   const [listed, excess] = useMemo(() => {
     const all = [...new Set(names)];
     return [all.slice(0, LISTED_SPACES_MAX), all.slice(LISTED_SPACES_MAX).map(tooMany)];
   }, [JSON.stringify(names)]);
+  // <Activity> cleans up the ordinary effects of a component that it hides, but not its insertion effects. This hold
+  // therefore keeps the spaces open while the component is hidden (see `CAN_HIDE`).
   useInsertionEffect(() => (CAN_HIDE ? open.hold(listed) : undefined), [open, listed]);
   useEffect(() => {
     const release = open.hold(listed);

@@ -2,8 +2,9 @@
  * A leaf's side of the minimum app version (version-gate.ts). It states the leaf's version on each link, and finds out
  * whether members demand a newer one.
  *
- * A demand lasts until a member accepts the leaf, so it outlasts a loss of the network. It does not show while another
- * member still syncs with the leaf, as during a rolling restart.
+ * A member demands an update by closing the connection with its minimum version in the reason (app-version.ts). It has
+ * accepted the leaf once it sends any message. A demand lasts until a member accepts the leaf, so it outlasts a loss of
+ * the network. `required` hides the demand while another member still syncs with the leaf, as during a rolling restart.
  */
 import { minimumIn, statingVersion } from '../../platform/transport/app-version.ts';
 import type { Connection, DialOnce } from '../../platform/transport/contract.ts';
@@ -24,9 +25,10 @@ export class AppUpdate {
   readonly #changed: () => void;
   /** The open connections on which a member has sent something. */
   readonly #accepted = new Set<Connection>();
+  /** The minimum version that a member last demanded. Undefined if a member has accepted the leaf since. */
   #minimum: number | undefined;
 
-  /** `changed` is called when `required` may have changed, and after each refusal. */
+  /** `changed` is called when `required` may have changed, and whenever a connection closes while it is set. */
   constructor(appVersion: number | undefined, changed: () => void) {
     this.#appVersion = appVersion;
     this.#changed = changed;
@@ -40,7 +42,9 @@ export class AppUpdate {
   /** Wraps the function that opens authenticated connections. */
   dialling(dial: DialOnce): DialOnce {
     return (url, opened, failed) => {
-      // A member without a key greets a peer that states nothing. Each retry would then look like a success at first.
+      // In a cluster without a key, a peer that states no version may be a member, so it is sent a hello before it is
+      // turned away. That message would clear the demand on each retry. After a demand, a leaf without a version
+      // therefore states version 0, and is turned away before any message.
       const stated = this.#appVersion ?? (this.#minimum === undefined ? undefined : 0);
       const follow = (connection: Connection): void => {
         opened(connection);

@@ -1,4 +1,8 @@
-/** The error with which a simulation reports a violation. */
+/**
+ * The error with which a simulation reports a violation. `hearsay/testing` exports `SimulationFailure`, so its name and
+ * fields are public. ../core/simulate.ts, ../core/convergence.ts and ../app/test-app.ts compare the codes of failures
+ * while they shorten a failing run, so a code must not contain details that vary between runs.
+ */
 import type { FaultId } from './excuses.ts';
 
 /**

@@ -1,8 +1,15 @@
 /**
- * Translates the values of a request for a described row, and notes them in its `CheckedRow`. It writes nothing.
+ * Translates the values that a request gives for a described row into the values to store, and notes them in its
+ * `CheckedRow` (check.ts). It writes nothing.
  *
- * A value with an issue is returned as it was given. The write is still composed with it, so that a write rule or a
- * stored type can refuse it with its own error code (writer.ts).
+ * A row is *described* if the app has published the schema of its collection (src/core/schema/description.ts). Each
+ * field has a name in the app and a *stored name*, which may differ, and a request may use either. Other versions of
+ * the app may store other fields in the same row, and a request that reads a row and writes it back must not damage
+ * them.
+ *
+ * An *issue* fails the request, and a *warning* does not. A value with an issue is returned as it was given. The write
+ * is still composed with it, so that a write rule or a stored type can refuse it with its own error code
+ * (../writer.ts).
  */
 import type { Place } from '../../../../../crdts/handles/handles.ts';
 import type { Host } from '../../../../../crdts/handles/host.ts';
@@ -36,24 +43,31 @@ export interface RowTarget {
 
 export interface ObjectOptions {
   readonly types: Readonly<Record<string, string>>;
-  /** A `hint` is a merge into a guest copy, which cannot tell whether the row exists. */
+  /**
+   * A `hint` is a merge on a member that does not hold the space (hinted handoff). Its guest copy cannot tell whether
+   * the row exists.
+   */
   readonly mode: 'replace' | 'merge' | 'hint';
 }
 
-/** For the PUT of a map. */
+/**
+ * Translates the object of a PUT of a whole row. Its *mark* is the field `~trashed`: the time of the delete while the
+ * row is in the trash, and false after a restore.
+ */
 export function describedObject(target: RowTarget, given: Fields, options: ObjectOptions): Described {
   const { row, host } = target;
   const hasTrash = row.collection.description.trash !== undefined;
   const { [TRASHED]: mark, ...others } = given;
   const mayCreate = options.mode === 'replace' || ID in given;
-  // An object that repeats the stored mark was read from the trash, and is written back.
+  // An object that repeats the stored mark was read from the trash and is being written back, which is allowed.
   const isWrittenBack = isTrashMark(mark) && row.exists && mark === row.read(TRASHED);
   const taken = (mayCreate || mark !== undefined) && !isWrittenBack && takenIdIssue(host, row.key, hasTrash);
   if (taken) row.issues.push(taken);
   if (!hasTrash) return describedFields(target, given, options);
   if (!taken && !isWrittenBack && isTrashMark(mark))
     row.issues.push({ field: TRASHED, message: 'it would put the row in the trash. Omit it' });
-  // A PUT never changes the mark of a row, not even false, because the rule `delete` validates that. A new row drops an old mark.
+  // This PUT never changes the mark of an existing row, even if the mark is false, because the write rule `delete`
+  // validates such a change. A PUT that creates a row removes any mark that an earlier row with this id has left.
   const isStale = mayCreate && !row.exists && row.read(TRASHED) !== undefined;
   if (isStale) row.registers.set(TRASHED, undefined);
   const described = describedFields(target, others, options);
@@ -70,10 +84,13 @@ function describedFields(target: RowTarget, given: Fields, { types, mode }: Obje
   const { fields, others, issues } = rowInput(collection, id, plain, { types });
   const isGiven = (field: DescribedField): boolean => fields.some((each) => each.field === field);
   const isComplete = (): boolean => collection.fields.every((field) => !field.description.isRequired || isGiven(field));
-  // A script that merges new prices must not bring back the products that somebody has deleted.
+  // A merge creates a row only if it gives `id`. Otherwise a script that merges new prices would bring back the
+  // products that somebody has deleted.
   const mayCreate = mode === 'replace' || ID in given;
+  // Only a new row gets defaults. A hint cannot look the row up, so it counts as new if it gives all required fields.
   const isNew = mayCreate && (mode === 'hint' ? isComplete() : !row.exists);
-  // Replacing a row must not change the time at which it was created.
+  // A *varying default*, such as the time of creation, is computed and stored once. Replacing a row keeps the stored
+  // value, unless the request gives another.
   const kept = collection.fields.filter(
     (field) =>
       field.description.hasVaryingDefault && !isGiven(field) && row.read(field.description.storedName) !== undefined,
@@ -83,6 +100,7 @@ function describedFields(target: RowTarget, given: Fields, { types, mode }: Obje
 
   row.extent = 'row';
   if (mode === 'replace') row.noteReplacement();
+  // `noteReplacement` has noted every field as removed. Without such a note, `row.read` returns the stored value.
   for (const name of keptNames) row.registers.delete(name);
   const values = new Map<string, Value>();
   if (mayCreate) {
@@ -95,7 +113,7 @@ function describedFields(target: RowTarget, given: Fields, { types, mode }: Obje
     const { storedName, type } = field.description;
     if (type === 'register') row.registers.set(storedName, value);
     if (value === undefined) return void emptied.push(storedName);
-    // Two fields of the app may share a stored name.
+    // Two fields of different types may share a stored name. The second is passed on as `name (type)`, as in a read.
     const name = declared.has(storedName) ? `${storedName} (${type})` : storedName;
     values.set(name, value);
     declared.set(name, type);
@@ -117,7 +135,8 @@ function describedFields(target: RowTarget, given: Fields, { types, mode }: Obje
     noteIssue(target, name, given[name]!, message);
   }
   const translated = fields.map(({ name }) => name);
-  // An earlier version of the app may store its own field under what is now a name in the app.
+  // `aliases` are the given names that are not stored names. An earlier version of the app may store a field of its own
+  // under such a name, so a replacement spares it.
   const aliases = translated.filter((name) => collection.storedAs(name).length === 0);
   return {
     fields: Object.fromEntries(values),
@@ -128,7 +147,11 @@ function describedFields(target: RowTarget, given: Fields, { types, mode }: Obje
   };
 }
 
-/** A read gives a name that has two types as `tags` and `tags (set)`. Returns the field that each such name stands for. */
+/**
+ * Finds the *twins* among the given names. If values of two types are stored under one name, a read returns them as
+ * `tags` and `tags (set)`, and a script may write both back. Maps each such name to its field, or to undefined if the
+ * description has no field of that type.
+ */
 function twinsIn({ row, host, place }: RowTarget, given: Fields): Map<string, DescribedField | undefined> {
   const twins = new Map<string, DescribedField | undefined>();
   if (!Object.keys(given).some((name) => name.endsWith(')'))) return twins;
@@ -144,7 +167,7 @@ function twinsIn({ row, host, place }: RowTarget, given: Fields): Map<string, De
   return twins;
 }
 
-/** For the whole value of one field, which the request calls `name`. Returns undefined for an empty register. */
+/** Translates the whole value of one field, which the request calls `name`. Returns undefined for an empty register. */
 export function describedValue(
   target: RowTarget,
   name: string,
@@ -160,7 +183,11 @@ export function describedValue(
   return value;
 }
 
-/** A script that reads a row, edits one field and writes the row back also repeats what other versions of the app have stored. */
+/**
+ * Notes an invalid value as an issue, or only as a warning if the same value is stored already. A script that reads a
+ * row, edits one field and writes the row back also repeats what other versions of the app have stored, and must not
+ * fail for that.
+ */
 function noteIssue({ row, host, place }: RowTarget, name: string, given: Value, message: string): void {
   const things = isReadable(host, fieldPrefix(place.map().path, name)) ? [...place.map().field(name).things()] : [];
   const same = things.find((thing) => canonicalText(thing.value() ?? null) === canonicalText(given));
@@ -170,8 +197,9 @@ function noteIssue({ row, host, place }: RowTarget, name: string, given: Value, 
 }
 
 /**
- * For `/v1/rows`. Its edits come from a collection, which may be of another version of the app. That version may have more
- * choices in a field, or another type under its name, and may write them here as it may on a device.
+ * Translates the edits of a request to `/v1/rows`. They come from a client's collection, which may belong to another
+ * version of the app. That version may allow more values in a field, or have another type under its name. It could
+ * write those on a device, so here they cause warnings instead of issues.
  */
 export function describedEdits(row: CheckedRow, write: RowWrite): RowWrite {
   const hasTrash = row.collection.description.trash !== undefined;
@@ -206,12 +234,15 @@ function describedEdit(row: CheckedRow, edit: FieldEdit): FieldEdit {
   const { value, issue } = type === 'set' ? valueInput(field, edit.value) : fieldInput(field, edit.value);
   if (issue !== undefined) {
     const { isRequired, accepts, reference } = field.description;
+    // Another version of the app may accept null, or more values of a kind that this field accepts. An invalid value
+    // for a required field or a reference is always an issue.
     const mayBeWidened =
       !isRequired && !reference && (edit.value === null || hasKind(accepts, valueKindOf(edit.value)));
     (mayBeWidened ? row.warnings : row.issues).push({ field: name, message: issue });
     return edit;
   }
-  // The writer's version may tell null from no value. This one shows both as empty.
+  // A null for an empty register translates to undefined. The edit still stores the null, because the writer's version
+  // of the app may tell null from no value. The described version shows both as empty.
   if (value === undefined || value === edit.value) return edit;
   if (type === 'register') row.registers.set(name, value);
   return { ...edit, value };
