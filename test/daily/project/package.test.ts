@@ -125,7 +125,10 @@ describe('the package', () => {
     const inApps = packed.paths.flatMap(
       (path) => /^examples\/(?:frameworks\/)?\w+\/((?:src|test)\/.*)/.exec(path)?.[1] ?? [],
     );
-    const lost = names.filter(({ name }) => !isNameIn([...packed.paths, ...sources, ...inRepository, ...inApps], name));
+    // The recipes for SvelteKit name the files of the reader's app.
+    const inSvelteKit = ['src/lib', 'src/routes', 'src/routes/Add.svelte', 'src/service-worker.js'];
+    const known = [...packed.paths, ...sources, ...inRepository, ...inApps, ...inSvelteKit];
+    const lost = names.filter(({ name }) => !isNameIn(known, name));
     expect(lost.map(({ path, name }) => `${path}: ${name}`)).toEqual([]);
   });
 
