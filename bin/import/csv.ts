@@ -112,6 +112,7 @@ export function idReader(
   tidied: (cell: string) => string,
 ): (record: CsvRecord) => string {
   if (idsMadeFrom !== undefined) {
+    // Stored rows have ids that are hashed from these names and cells, so they must not change (made-ids.ts).
     const used = [...allNames.entries()].filter(([, name]) => idsMadeFrom.includes(name));
     return idMaker(records, ({ cells }) => used.map(([at, name]) => [name, cells[at] ?? '']), options);
   }
@@ -208,7 +209,10 @@ function checkHasHeader({ header }: Layout): void {
     );
 }
 
-/** Finds a note below the table: it has one cell, in a column of dates or numbers. No empty key would stop it. */
+/**
+ * Warns of a footer below the table: a row that has only text, in a column of dates or numbers. In a table with a key
+ * column, its empty key would be refused. With `--make-ids`, it would be imported.
+ */
 function footerWarnings({ records }: Layout): string[] {
   const at = records.findLastIndex(({ cells }) => cells.filter((cell) => cell !== '').length > 1);
   const [last, next] = [records[at], records[at + 1]];
@@ -266,7 +270,7 @@ function totalsToSkip({ records }: Layout, columnCount: number, keyAt: number, o
   if (options.totals === 'keep') return [];
   const isDecided = (record: CsvRecord): boolean => options.lastRow === 'keep' && record === records.at(-1);
   const sums = new Set(totalsRows(records, columnCount, keyAt));
-  // A row with a key of its own may be about a balance.
+  // A row that states an account's balance counts as totals only with --make-ids. If it has a key, it may be data.
   const isTotals = (record: CsvRecord): boolean =>
     sums.has(record) || (options.makeIds === true && isBalanceRow(record));
   const totals = records.filter((record) => isTotals(record) && !isDecided(record));

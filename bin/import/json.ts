@@ -158,6 +158,7 @@ function listTable(format: string, given: readonly Located[], options: JsonOptio
   }
   const found = keyOf([...names, ...paths], columnOf, options, first.line);
   const { keyColumns, idsMadeFrom } = found;
+  // With --make-ids, stored rows have ids that are hashed from this result, so it must not change (made-ids.ts).
   const hashedIn = ({ value }: Located): [string, Value][] =>
     options.key === undefined
       ? Object.entries(value as Fields)

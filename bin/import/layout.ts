@@ -82,7 +82,7 @@ export const widthOf = (cells: readonly string[]): number => cells.findLastIndex
 
 const filledIn = ({ cells }: CsvRecord): number => cells.filter((cell) => cell !== '').length;
 
-/** Such a row is data, even if one of its cells says "ID". Years are column names. */
+/** Such a row is data, even if one of its cells says "ID". Four digits may be a year, which can name a column. */
 const startsWithRowNumber = ({ cells: [first = ''] }: CsvRecord): boolean => /^\d{1,3}$/.test(first);
 
 /** Whether `above` has a name for each cell of `row`. pandas and R leave the names of index columns, at the start, empty. */

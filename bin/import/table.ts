@@ -44,7 +44,7 @@ export interface Row {
 }
 
 export interface Table {
-  /** What was detected, for `--dry-run`. */
+  /** What was detected. `--dry-run` shows it, and `--json` prints these fields, so their names are public. */
   readonly detected: {
     readonly format: string;
     readonly delimiter?: string;
@@ -168,7 +168,8 @@ export interface Checked {
 export function checkRows(table: Table, prefix: string): Checked {
   const collections = new Set<string>();
   const lines = new Map<string, number>();
-  // Without a prefix, or in an export, a key such as people/7 has the name of its collection.
+  // Without a prefix, or in an export, a key such as people/7 includes the name of its collection. Only otherwise is
+  // the key the id of a row, in which a slash deserves a warning.
   const hasIds = prefix !== '' && table.detected.format !== 'csv export';
   const slashed: string[] = [];
   for (const { line, key, cells } of table.rows()) {

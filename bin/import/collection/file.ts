@@ -32,7 +32,7 @@ export function collectionTable(
   columns: readonly FileColumn[],
   given: ValueOptions,
 ): Table {
-  // A collection may have a field called `key`.
+  // The key column defaults to `id` and is not guessed, because a collection may have a field called `key`.
   const options = given.makeIds ? given : { key: 'id', ...given };
   const raw = format === 'csv' ? rawCsv(text, columns, options) : rawJson(text, columns, options, format === 'jsonl');
   const matches = matchHeaders(raw, columns, options);
@@ -210,7 +210,8 @@ function matchHeaders(
     });
   }
   if (unknown.length === 0) return matches;
-  // Leaving out the arrays of a file that is one object would import a whole task board as one task.
+  // If the JSON is one object with arrays in it, its first warning suggests --rows, and becomes the hint. Following a
+  // hint to --ignore the arrays would import the whole object, such as a task board, as one row.
   const [ofArrays] = detected.format === 'csv' ? [] : warnings;
   const isOnlyShorter = matches.size > 0 && unknown.length > Math.max(matches.size, 3);
   throw refusal(

@@ -69,7 +69,8 @@ function bracketed(cell: string, opening: string): Element[] {
     if ((isPostgres ? /^NULL$/i : /^(?:NULL|null|None|nan|NA)$/).test(text))
       throw new CellError(`has the missing value ${text} as an element`, 'Remove it. If it is text, put it in quotes.');
   }
-  // In brackets, an apostrophe is not the mark of an export.
+  // An export marks text with a leading apostrophe, which the caller removes from an unquoted element. In brackets, the
+  // apostrophe is part of the text, so such an element counts as quoted.
   return elements.map((each) => (each.text.startsWith("'") ? { ...each, isQuoted: true } : each));
 }
 

@@ -1,6 +1,9 @@
 /**
  * `hearsay import --collection`. The member first checks all rows in dry runs, so a refused file writes nothing. It
  * checks each batch again as it writes it, because the data may have changed meanwhile.
+ *
+ * src/api/text/collection-file.ts describes the member's answers. With `--json`, their counts are printed under the
+ * same names, which are public.
  */
 import {
   type FileColumn,
@@ -173,6 +176,8 @@ class RowUpload {
     let reference: FileColumn | undefined;
     const counts = noCounts();
     const problems: string[] = [];
+    // A claim is the hash of a unique value that a row would take. The member sees one request at a time, so duplicates
+    // across requests are found here.
     const claimLines = new Map<string, number>();
     for await (const { rows, reports = [] } of this.#answers(true, counts)) {
       const lines = new Map(rows.map(({ key, line }) => [key, line]));
@@ -230,7 +235,8 @@ class RowUpload {
       yield { ...(await this.#post(rows, isDryRun)), rows };
     } catch (cause) {
       const { code, message, exitCode } = failureOf(cause);
-      // Only the member knows how many elements a set loses.
+      // Removing an element from a stored set also counts towards the limit of a batch, and only the member knows how
+      // many there are. So a request that is too large is split in half.
       if (code === 'BatchTooLarge' && rows.length > 1) {
         yield* this.#send(rows.slice(0, rows.length >> 1), isDryRun);
         return yield* this.#send(rows.slice(rows.length >> 1), isDryRun);

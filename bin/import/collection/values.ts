@@ -144,7 +144,8 @@ export class ValueReader {
         'is not a JSON array',
         'Write it like ["red","blue"]. In Postgres, export to_json() of the column.',
       );
-    // No member refuses a value for `field(false)`, and the app would take any text for true.
+    // A field without a validator, such as `field(false)`, accepts any value, so the member would store this text. The
+    // app would then take it for true.
     if (this.#isUntyped && kinds.has('boolean'))
       throw new CellError('is neither true nor false', `Correct it, or use --text ${shellQuote(this.#source.header)}`);
     return cell;
