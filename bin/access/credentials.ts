@@ -8,12 +8,15 @@
  *
  * A secret is never a command-line argument, because every user of the machine can read those.
  *
- * A given key may be the wrong one. Until the node is first ready, `DIR/cluster.unconfirmed` exists. The next start then uses the
- * key only if its options need one, and it passes neither another key nor `--new`.
+ * A given key may be the wrong one. Until the node is first ready or reaches a member, `DIR/cluster.unconfirmed`
+ * exists. The next start then uses the key only if its options need one, and it passes neither another key nor `--new`.
  *
  * Creating a cluster takes several steps: the key, the store, and its first entry. `DIR/cluster.founding` holds the key
  * until the last step is done, so a start that is killed in between can be repeated. A start that fails (for example,
  * the port is in use) removes the file, because the next start may be meant to join an existing cluster.
+ *
+ * `found` and `founding` in names mean creating a cluster (its bootstrap). The three files must keep their names,
+ * because an earlier release may have written them.
  */
 import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
@@ -103,12 +106,13 @@ export async function credentialsOf(options: CredentialOptions, env = process.en
   }
   const { dir, join: urls = [] } = options;
   const provided = await keyFromOptions(options, env);
-  // A stray key must not cut a node off from a cluster that has none.
+  // An unconfirmed key may have been given by mistake, and would cut the node off from a cluster that has no key. So it
+  // is ignored unless the options need a key, and a given key or --new replaces it.
   const isReplaced =
     existsSync(unconfirmedFileOf(dir)) &&
     (provided !== undefined || options.new === true || options.keyNeeded === undefined);
   const saved = existsSync(keyFileOf(dir)) && !isReplaced ? keyIn(keyFileOf(dir)) : undefined;
-  // After a rotation, a supervisor may still pass the first key.
+  // After a rotation, a supervisor may still pass the first key. So the keys are compared by their current successors.
   if (provided && saved && keyInUse(dir, provided).text() !== keyInUse(dir, saved).text()) throw otherKey(dir);
   // With --join, an interrupted attempt to create a cluster is not resumed.
   const isBegun = existsSync(foundingFileOf(dir)) && (options.new === true || urls.length === 0);

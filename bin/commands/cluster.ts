@@ -113,7 +113,8 @@ export async function invite({ dir, json, ...options }: InviteOptions): Promise<
   const addresses = outsideAddressesOf(status);
   const isOnLan = status === null || status.peers.discovery !== null;
   const cluster = status === null ? await clusterIn(home as string) : status.cluster;
-  // Without the id, two new members that meet each other first would keep the one that they derive from the key.
+  // A new member assumes the cluster id that is derived from the key (`foundingId`). If the cluster has another id, the
+  // command must pass it, or two new members that meet each other first would keep the derived one.
   const start = ownCommand().start + (cluster === null || cluster === key.foundingId ? '' : ` --cluster-id ${cluster}`);
   const lines = [
     ...(isOnLan ? [inviteLine(start, key, null)] : []),
@@ -386,7 +387,8 @@ async function idOfToken(client: Client, argument: string): Promise<string> {
   const isMatch = ({ id, name }: ListedToken): boolean =>
     name === argument || (argument.length >= PREFIX_MIN && id.startsWith(argument));
   const all = (await client.tokens()).filter((token) => !token.isRevoked && isMatch(token));
-  // The successor of an ended token usually has the same name.
+  // A token has ended if its cluster key was retired or replaced. Its successor usually has the same name, so ended
+  // tokens match only if no other does.
   const matches = all.every(({ isEnded }) => isEnded) ? all : all.filter(({ isEnded }) => !isEnded);
   const [token, ...others] = matches;
   if (token !== undefined && others.length === 0) return token.id;

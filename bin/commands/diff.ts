@@ -177,8 +177,9 @@ function counterText({ total }: Differing, dot: Differing['dots'][number]): stri
 const clockOf = ({ source }: Side): Promise<ClockAnswer> => source.ask<ClockAnswer>('GET', '/v1/clock', { limit: 1 });
 
 /**
- * The result of comparing fingerprints. It is `unknown` if the clocks differ or replication is in progress. It is `a
- * part` if they differ and one node is a leaf, which can have seen all events but store only its own prefixes.
+ * The result of comparing fingerprints. It is `unknown` if the clocks differ or replication is in progress. If the
+ * clocks are equal and the fingerprints differ, it is `lost`: one node has lost events. But it is `a part` if one node
+ * is a leaf, which can have seen all events but store only its own prefixes.
  */
 type Contents = 'equal' | 'lost' | 'a part' | 'unknown';
 
@@ -191,7 +192,10 @@ async function contentsOf(first: Side, second: Side): Promise<Contents> {
   return a.role === 'leaf' || b.role === 'leaf' ? 'a part' : 'lost';
 }
 
-/** The status has the fingerprint of the default space only, so a named space is read. */
+/**
+ * The status has the fingerprint of the default space only, so for a named space both nodes digest all its records.
+ * `before` and `after` stand for a node's clock at the start and at the end of that.
+ */
 async function digestedContentsOf(first: Side, second: Side): Promise<Contents> {
   const [a, b] = await Promise.all([bucketsOf(first), bucketsOf(second)]);
   if (a.buckets.join() === b.buckets.join()) return 'equal';
@@ -267,7 +271,7 @@ async function compareDeeply(first: Side, second: Side, isJson: boolean): Promis
   return count > 0 ? EXIT.failed : EXIT.ok;
 }
 
-/** A record that one side lacks does not mean that it lacks the stock. */
+/** A stock has several records. A node that lacks one may still have the stock, so the row never says "only on". */
 const stockRow = (stock: RecordPlace): string[] => [placeText(stock), 'stock', 'differs'];
 
 const digestsOf = (

@@ -6,7 +6,9 @@
  * `skipped` (the check could not run). The exit code is 1 if any finding is bad. The command changes nothing: it writes
  * one temporary file and removes it. It sends multicast only if the node uses LAN discovery, or with `--lan`.
  *
- * The checks that `GET /v1/doctor` also runs are in `diagnose`. Those here test this machine or send packets from it.
+ * The checks that `GET /v1/doctor` also runs are in `diagnose` (src/api/diagnosis/diagnosis.ts). Those here test this
+ * machine or send packets from it. A check of `diagnose` is shown only if the list in `doctor` asks for it by name. The
+ * names are public: `--json` prints them as `check`.
  */
 import type { NodeOptions } from '../access/source.ts';
 import { randomBytes } from 'node:crypto';
@@ -248,7 +250,7 @@ function checkKeys(dir: string, status: Status | null): Found[] {
   }
   if (found.length > 0) return found;
   if (status?.role === 'leaf') return [skipped('A leaf has no cluster key.')];
-  // Only a node with a key counts refused proofs.
+  // The status does not say whether the node has a key, but `refusedProofs` is null without one.
   if (status?.peers.refusedProofs) return [skipped(`The node has a cluster key, which is not in ${file}.`)];
   return [skipped('No cluster key found. Without one, a node listens only on loopback.')];
 }
@@ -317,7 +319,8 @@ async function checkMulticast(status: Status | null): Promise<Found[]> {
     return found;
   // The check `node` has named the cause already.
   if (isCutOff(shownStatus(status))) return found.map(({ text }) => skipped(text));
-  // The node takes the other members for switched off.
+  // The node assumes that the other members are switched off, so no other check reports a problem. The failed test
+  // suggests that a firewall hides them instead.
   const text = 'This node reaches no member, and this machine does not even receive its own multicast.';
   return [bad(text, `Its firewall probably blocks the LAN. Allow the node's TCP port, and UDP port ${MDNS_PORT}.`)];
 }

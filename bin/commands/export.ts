@@ -43,6 +43,7 @@ export async function exportValues(
   // The name cannot choose the format: CSV leaves data out, and existing scripts expect JSON Lines under any name.
   if (format === undefined && json !== true && /\.csv$/i.test(out ?? ''))
     note('Writing JSON Lines. For CSV, add --format csv.');
+  // Counts the lines after the header, including the end line. So it ends at 1 for an export without items.
   let lines = -1;
   let tail = '';
   using progress = new Progress('export', 'items');

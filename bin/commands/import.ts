@@ -8,6 +8,9 @@
  * An export has a header line and an end line. A header without an end line means that the file is truncated: its lines
  * are imported, and the command fails. A file without a header was not written by `hearsay export` and needs no end
  * line.
+ *
+ * docs/reference/FORMATS.md describes the lines. Users keep their exports, so those of every earlier release must stay
+ * importable.
  */
 import { stat } from 'node:fs/promises';
 import { type ImportResult, parseJson } from '../../src/api/client/index.ts';
@@ -198,7 +201,8 @@ async function importExport(
         lineCount++;
         bytes += Buffer.byteLength(line) + 1;
         openCount += nestingOf(line);
-        // An interrupted import has not written these stocks, and a part of a ledger would give a wrong amount.
+        // An export by an earlier release lists the records of each stock, which bin/import/ledgers.ts adds up after
+        // the last line. An interrupted import has therefore not written them, so --skip must not skip them.
         if (lineCount <= skip && mayBeOfStock(line)) {
           const item = itemOf(line, lineCount);
           if (!(item instanceof Failure)) ledgers.collect(item);

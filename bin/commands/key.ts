@@ -1,4 +1,10 @@
-/** The commands that replace the cluster key, and the text that describes a rotation. */
+/**
+ * The commands that replace the cluster key, and the text that describes a rotation.
+ *
+ * A rotation has two phases. While it is `spreading`, some members do not use the new key yet. Once it has `switched`,
+ * all use the new key and still accept the old one, until that is retired. Outside a rotation, the phase is `single`.
+ * src/core/cluster/key-rotation.ts has the steps.
+ */
 import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -155,6 +161,7 @@ export async function replaceKey(file: string | undefined, { json, dir, ...optio
     );
   const key =
     file === undefined ? parseKey(await promptHidden('New cluster key: ')) : (loadKey({ file }) as ClusterKey);
+  // The member, which may be of another release, looks for this file name (src/platform/auth/keyring-file.ts).
   const supplied = join(home, 'cluster.supplied');
   saveKey(supplied, key, { replace: true });
   if (dir !== undefined) {

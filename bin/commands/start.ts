@@ -84,7 +84,7 @@ export interface StartOptions extends OidcFlags {
   readonly minAppVersion?: number;
   readonly logLevel: LogLevel;
   readonly json?: boolean;
-  /** The same options as they were typed. definitions/service.ts adds them. */
+  /** The same options as they were typed. bin/definitions/service.ts adds them. */
   readonly typed: Flags;
 }
 
@@ -385,7 +385,10 @@ function invitationTo(store: Store, options: Settings, { key }: Credentials): st
   return inviteUrl(appUrl(store, options), store.createInvitation().code);
 }
 
-/** The line that `--json` prints once the node listens. It omits the key, which `hearsay invite --json` prints. */
+/**
+ * The line that `--json` prints once the node listens. Its fields are public (docs/reference/CLI.md). It omits the key,
+ * which `hearsay invite --json` prints.
+ */
 function introduction(store: Store, options: Settings, { key, isNewKey }: Credentials, version: string): object {
   const { node, name, role, cluster } = store.status();
   const { host, dir } = options;

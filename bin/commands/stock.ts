@@ -138,7 +138,10 @@ function withHint(error: Error & { readonly code?: string }): never {
   throw new Failure(EXIT.failed, error.code as string, error.message, { hint, cause: error });
 }
 
-/** Finds a holder by id, id prefix or name, among those that have a share. A device is in no list of members. */
+/**
+ * Finds a shareholder by id, id prefix or name. It searches the stocks, because a shareholder may be a device, which is
+ * in no list of members.
+ */
 async function holderOf({ data }: Source, argument: string, prefix = ''): Promise<StockShare> {
   const search = new HolderSearch(argument, argument.length >= PREFIX_MIN);
   for await (const { shares: all } of data.stocks(prefix)) {

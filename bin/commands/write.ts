@@ -121,7 +121,8 @@ export async function changeSet(
 
 /** `hearsay list`: sends the changes one after another, because their order matters. */
 export async function changeList(key: string, changes: readonly object[], options: WriteOptions): Promise<void> {
-  // Nodes of every release accept `map`, and scripts read it in the answer.
+  // A list is stored as a map. The request says `map` and not `list`, because nodes of every release accept that, and
+  // scripts read it in the answer.
   const query = placeQuery(options, 'map');
   await refuseMixing(key, 'list', options);
   const warnOfOtherTypes = checkOtherTypes(key, 'list', options);

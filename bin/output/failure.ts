@@ -5,6 +5,7 @@
 import { TLS_CODE } from '../../src/api/diagnosis/contact.ts';
 import { jsonText } from './controls.ts';
 
+/** The numbers are public: scripts test them (docs/inspect/COMMANDS.md). */
 export const EXIT = {
   ok: 0,
   /** Not found, rejected by the node, or failed. */
