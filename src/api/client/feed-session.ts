@@ -90,7 +90,8 @@ export class HttpFeedSession implements FeedSession {
     } catch (error) {
       if (!hasCode(error, ['FeedUnacknowledged'])) throw error;
       this.#pending = undefined;
-      // The consumer may have acknowledged since the early request.
+      // An early request was sent before this call, to read ahead. The consumer may have acknowledged a batch since, so
+      // its refusal may be out of date.
       if (isEarly) return this.next(signal, changesMax);
       throw error;
     }

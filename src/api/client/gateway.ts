@@ -3,6 +3,10 @@
  * same code as on a member (src/runtime/coordination/).
  *
  * Invariant: a try is reported as not executed only if the node says so, or if no connection was made.
+ *
+ * A try is one attempt to run an operation. All its tries carry the same id and the same `since`, a revision of the
+ * table from before the first try, so that the operation runs at most once. src/core/protocol/agreement.ts explains the
+ * answers.
  */
 import { hasCode, HearsayError } from '../../../crdts/errors/error.ts';
 import { decodeValue, encodeValue } from '../../../crdts/types/register.ts';

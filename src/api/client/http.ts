@@ -194,7 +194,10 @@ export class Endpoint {
     }
   }
 
-  /** The path matches no route as it is. Decoded, it matches a route that has no GET. */
+  /**
+   * Tests whether `%2F` in a path reaches the node unchanged. If it does, this path matches no route. If a proxy
+   * decodes it, it matches a route that has no GET, which gives another error.
+   */
   async #keepsEncodedSlashes({ signal, cancelled }: AttemptOptions): Promise<boolean> {
     try {
       await textOf((await this.#open('GET', '/v1/members%2F-', { signal, cancelled })).chunks, PROBLEM_BYTES_MAX);

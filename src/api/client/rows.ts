@@ -1,6 +1,9 @@
 /**
  * Maps with the types of their fields, and atomic writes of rows. It knows no schema: `collection(client, definition)`
  * of `hearsay/collections` adds that.
+ *
+ * The methods marked "Internal" are frozen. An app may bundle `hearsay/collections`, which calls them, and import the
+ * client from a node of a later release (`/hearsay/client.js`).
  */
 import { hasCode } from '../../../crdts/errors/error.ts';
 import type { FieldEdit } from '../../../crdts/rows/row-layout.ts';

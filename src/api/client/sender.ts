@@ -23,7 +23,7 @@ export const OPERATION_HEADER = 'idempotency-key';
 /** The routes whose writes take an idempotency key. */
 export const KEY_PATH = /^\/v1\/(spaces\/[^/]+\/)?(keys\/|rows\/|batch$)/;
 
-/** The requests of feed sessions can be repeated. A session that is opened twice expires. */
+/** The requests of feed sessions can be repeated. If a repeat opens a second session, the unused one expires. */
 const FEED_SESSIONS = '/v1/feed-sessions';
 
 /** Irreversible operations on the node that receives them. The client must not be the one to choose that node. */

@@ -38,7 +38,9 @@ export type Placement = operator.Placement;
 
 /** The node's default. It waits that long for the other members, and for the slots to reach their owners. */
 const ENABLE_MS = 30_000;
-/** The node lets its last question to the other members run out. */
+/**
+ * The node does not cut off its last request to the other members at the timeout, so the client waits this much longer.
+ */
 const QUESTION_MS = 15_000;
 
 /** One step of a move may copy the largest file to a slow member. */
