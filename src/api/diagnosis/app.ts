@@ -107,7 +107,8 @@ function checkName(server: Server, servers: readonly Server[], quote: Quote): Fo
     const todo = 'A member answers once it has an IPv4 address and has finished its first sync.';
     return [warning(`${who} does not answer for ${name}.`, todo)];
   }
-  // Machines can have the same private bridge, such as Docker's, with the same address on it.
+  // A neighbour here is a machine in the same subnet. An equal address does not count, because each machine can have
+  // its own private bridge, such as Docker's, with the same subnet and address.
   const isNeighbour = (other: Server): boolean =>
     other.addresses.some((theirs) =>
       addresses.some(({ address, subnet }) => subnet === theirs.subnet && address !== theirs.address),
@@ -166,7 +167,10 @@ function checkCertificate({ certificate, who, page }: Server): Found[] {
   return found;
 }
 
-/** Only for `.local`, which no public authority certifies. Those sign with several issuers that devices all trust. */
+/**
+ * Checks only `.local` names, which no public authority certifies. For other names, different issuers are normal: a
+ * public authority signs with several, and devices trust them all.
+ */
 function checkIssuers(servers: readonly Server[]): Found[] {
   const named = servers.filter(({ mdns, certificate }) => mdns !== null && certificate !== null);
   const issuers = groupsOf(named, ({ certificate }) => certificate?.issuer ?? '');

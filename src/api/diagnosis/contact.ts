@@ -38,7 +38,10 @@ export type Contact =
   | 'connected'
   /** There is no link yet, and no dial has failed. */
   | 'connecting'
-  /** It was shut down, or was still on when the last witness stopped. See `Freshness.switchedOff`. */
+  /**
+   * It was shut down, or was last seen running before this node started, so that nobody may have seen it stop. See
+   * `isSwitchedOff` in src/core/replica/members/freshness.ts.
+   */
   | 'off'
   /** This node needs no link to it: a leaf uses only a few members, and a member of 0.5.0 or earlier at most 49. */
   | 'not dialled'
@@ -128,7 +131,8 @@ export function contactOf(status: Status, member: Member): Contact {
   const isRunning = cause === 'refused' || cause === 'untrusted' || (cause === 'frozen' && !isStopped);
   const isOff = (isStopped || isSwitchedOff(status, node)) && !isRunning;
   if (!isOff && isRelayed(status, member)) return 'relayed';
-  // A member that was killed has announced itself before, and its machine now rejects connections.
+  // Only silence points to a firewall. A member that was killed has also announced itself lately, but its machine
+  // rejects connections.
   if (cause === 'silent' && isAnnounced(status, node, peer?.silenceS ?? undefined)) return 'blocked';
   if (isOff) return 'off';
   if (cause !== undefined) return cause;
@@ -169,7 +173,8 @@ export const othersOf = (members: readonly Member[]): Member[] =>
 export function healthText(status: Status, member: Member): string {
   const contact = status.state === 'read-only' ? 'not dialled' : contactOf(status, member);
   const state = member.peer?.state ?? '';
-  // A member that was shut down weeks ago needs attention.
+  // A member that was shut down over 14 days ago no longer counts as switched off. It shows as `down`, because it needs
+  // attention.
   if (contact === 'off' && (state !== 'down' || isSwitchedOff(status, member.node)))
     return member.peer?.seenAs === 'stopped' ? 'off' : 'off?';
   if (contact === 'stalled' || contact === 'relayed') return contact;

@@ -47,8 +47,10 @@ export function diagnose(facts: NodeFacts, quote: Quote = asIs): Finding[] {
   const isFine = (kind: WarningKind): boolean => !warnings.some((each) => each.kind === kind);
   const linked = status === null || hasClosedLinks(status) ? null : status;
   const isAlone = status !== null && isCutOff(status);
+  // On a node that is cut off, these problems are only effects of that, so they lose their advice and raise no alarm.
   const asEffects = (all: Found[]): Found[] =>
     isAlone ? all.map((each) => (each.todo === null ? each : skipped(each.text))) : all;
+  // The keys are public, as `Finding.check`. bin/commands/doctor.ts shows only the checks that it lists too.
   const checks = {
     'open files': [checkOpenFiles(openFilesMax)],
     directory: disk !== null && isFine('disk') ? [good(diskText(disk))] : [],
@@ -65,13 +67,14 @@ export function diagnose(facts: NodeFacts, quote: Quote = asIs): Finding[] {
     spaces: linked === null ? [] : asEffects(checkSpaces(linked, quote)),
     backups: [
       ...(status?.backups && isFine('backups') ? [good(`Backups: ${backupsText(status.backups)}.`)] : []),
-      // Only a node with a key counts refused proofs.
+      // `refusedProofs` is null if the node has no cluster key.
       ...(status?.backups && status.peers.refusedProofs !== null ? [KEY_COPY] : []),
     ],
     recovery: status === null ? [] : [...checkRecovery(status, quote), ...checkTurnedAway(status)],
     stock: status === null ? [] : stockProblemsOf(status, quote),
     'sign-in': providersOf(status).flatMap((each) => checkProvider(each, quote)),
-    // The bad findings are among the warnings. With a certificate that ends, the pages outlive nothing.
+    // warnings.ts already lists the bad findings. The good one says that the pages outlive any one member, so it is
+    // left out while there is a warning about a certificate.
     app: (linked === null ? [] : checkApp(linked, quote)).filter(({ state }) =>
       state === 'good' ? isFine('certificate') : state !== 'bad',
     ),
@@ -402,7 +405,11 @@ export function votersOffText(status: Status, nameOf: (id: string) => string): s
   return `Voters ${freshness.state === 'current' ? 'are' : 'seem to be'} switched off: ${off.join(', ')}.${effect === null ? '' : ` ${effect}`}`;
 }
 
-/** Null unless one more restart would leave no majority of named runs. */
+/**
+ * A voter is `named` if the agreement table names its current run, so a restart ends that until the leader names the
+ * new run. A quorum is a majority of the named runs, or all voters (docs/internals/AGREEMENT.md). Returns null unless
+ * one more restart would leave no such majority.
+ */
 function restartRiskOf({ state, voters, trustDisks }: AgreementReport): string | null {
   const named = voters.filter((voter) => voter.state === 'named').length;
   if (state !== 'available' || named === voters.length || 2 * (named - 1) > voters.length) return null;

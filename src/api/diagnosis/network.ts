@@ -128,7 +128,8 @@ function ownNetworkProblemOf({ peers }: Status, others: readonly Member[]): Foun
   if (machineAddresses === undefined || !needsNetwork) return null;
   if (machineAddresses.length === 0)
     return bad('This machine has no network address, so it reaches no member.', `Check its cable or Wi-Fi. ${KEPT}`);
-  // Two laptops that are joined by a cable have only such addresses.
+  // Having only link-local addresses means that DHCP has failed, unless a member has one too, as when two laptops are
+  // joined by a cable.
   if (!machineAddresses.every(isLinkLocal) || remote.length === 0 || remote.some(isLinkLocal)) return null;
   return bad(
     'This machine has got no address from the network, so it reaches no member.',
@@ -280,7 +281,7 @@ function strangerProblemsOf(status: Status, others: readonly Member[], wording: 
     const name = sighted ?? hostOf(failure.address ?? '');
     const [text, todo] = WORDS[isBlocked ? 'blocked' : failure.cause](groupOf([name], target, wording));
     const ofJoin = target.node === null ? ' Or correct the address in --join.' : '';
-    // Anybody on the LAN can announce a node.
+    // Anybody on the LAN can announce a node, so a blocked one is only a warning, unless this node has found no member.
     return [(isNeeded || !isBlocked ? bad : warning)(sentence(text), todo + ofJoin)];
   });
 }

@@ -16,7 +16,10 @@ import { isSwitchedOff } from './freshness.ts';
 import { withDistinctNames } from './shown-status.ts';
 import { bytesText, counted } from './text.ts';
 
-/** Each kind of warning, and the check of `doctor` that lists it. */
+/**
+ * Each kind of warning, and the check of `doctor` that lists it. The kinds are public: they appear in the status, and
+ * as labels of the metric `hearsay_warnings`.
+ */
 export const WARNING_CHECKS = {
   certificate: 'TLS',
   renewal: 'TLS',
@@ -109,7 +112,7 @@ function shortened(kind: string, all: readonly Found[]): readonly Found[] {
   if (all.length <= PER_KIND_MAX) return all;
   const shown = all.toSorted(worstFirst).slice(0, PER_KIND_MAX - 1);
   const text = `${counted(all.length - shown.length, 'more warning')} of the kind "${kind}" are not shown.`;
-  // The warning about a duplicate stays after its correction, so it makes no room for another.
+  // The warning about a duplicate stays after the operator has corrected the data, so fixing one shows no other.
   const todo = kind === 'duplicate' ? SEARCH_LOGS : 'Fix the others to see them.';
   return [...shown, warning(text, todo, 'more')];
 }
@@ -227,7 +230,7 @@ function unreadDuplicates({ mayLackDuplicates }: WarningFacts): Found[] {
   return [warning(text, SEARCH_LOGS, 'unread')];
 }
 
-/** The same as in protocol/agreement.ts. */
+/** The same as in src/core/protocol/agreement.ts. It is copied, because diagnosis.ts must load only this folder. */
 export const TABLE_BYTES_MAX = 8 * 2 ** 20;
 
 function fullTable({ status }: WarningFacts): Found[] {
