@@ -1,7 +1,8 @@
 /**
  * The HTTP API `/v1`: four entry points that share one pipeline. docs/reference/HTTP.md is the contract, and routes.ts
- * lists the routes. If the node serves a web app, `handle` serves its files at all other paths (files.ts).
- * `handleWithConsole` serves the web console in its place (console.ts).
+ * lists the routes. If the node serves a web app, `handle` serves its files at all other paths
+ * (src/api/http/static/files.ts). `handleWithConsole` serves the web console in its place
+ * (src/api/http/static/console.ts).
  *
  *     handle: HTTP request ───────┐                   ┌─▶ JSON, text, events, bytes (sending.ts)
  *     askFor: WebSocket upgrade ──┼─▶ pipeline.ts ────┤
@@ -60,7 +61,10 @@ export interface ApiOptions
   readonly meter?: HttpMeter | undefined;
   /** Returns true if the node was removed from its cluster. Responses to writes then carry a warning. */
   readonly isRemoved?: (() => boolean) | undefined;
-  /** Returns true just after this process has stalled. A keyed write is then dropped if its client has gone. */
+  /**
+   * Returns true just after this process has stalled. A write with an idempotency key is then dropped if its client has
+   * gone.
+   */
   readonly hasStalledRecently?: (() => boolean) | undefined;
   /** Returns the named spaces. Default: those of the store, if it is a member. */
   readonly spaces?: (() => ApiSpaces | undefined) | undefined;

@@ -3,6 +3,10 @@
  *
  * Invariant: once a try may have been executed, the request ends in its outcome or in `OutcomeUnknown`, whatever else
  * goes wrong. The facts of that error are the idempotency key and `since` with which the caller can repeat the request.
+ *
+ * A try is one attempt to submit the operation. It carries an id and `since`, a recent revision of the table. Neither
+ * changes once a try may have been executed, so that the operation runs at most once. src/core/protocol/agreement.ts
+ * explains the answers.
  */
 import { hash, randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -73,7 +77,10 @@ export async function gatewayOf({ store, space, caller }: Pick<Call, 'store'> & 
   throw new HearsayError(code, 'Only a running member serves agreed keys, leases and queues over HTTP.');
 }
 
-/** Returns a request id that no other token can produce. */
+/**
+ * Returns a request id that no other token can produce. A repeat may go to a member of another release and must get the
+ * same id there, so the hashed text must not change.
+ */
 export const requestIdOf = (caller: Caller, ...parts: readonly string[]): string =>
   hash('sha256', `${caller.token === null ? 'local' : 'token'} ${operationOf(caller, JSON.stringify(parts))}`).slice(
     0,
@@ -81,8 +88,10 @@ export const requestIdOf = (caller: Caller, ...parts: readonly string[]): string
   );
 
 /**
- * `operationWith` can ask for an id that is the same in every repeat of the request. Throws `NoMajority`, `OutcomeUnknown`, or
- * the voters' refusal. `ticket` is that of a waiter for a lease.
+ * `operationWith` can ask for an id that is the same in every repeat of the request. Throws `NoMajority`,
+ * `OutcomeUnknown`, or the voters' refusal. `ticket` is the revision at which a waiter for a lease was first refused.
+ * Sent as `since`, it lets the waiter take the lease that the leader keeps for it
+ * (src/core/agreement/lease-waiters.ts).
  */
 export async function decide(
   call: Call,

@@ -157,7 +157,10 @@ class RowExport {
     return undefined;
   }
 
-  /** Returns the row, or the count to which it belongs. */
+  /**
+   * Returns the row, or why it is left out. It is `hidden` if it lacks its id, or a valid value of a required field.
+   * All reasons but `deleted` are counted under these names in the end line, so they are public (`ExportEnd`).
+   */
   #read(id: string, relations: RowRelations): JsonRow | 'deleted' | 'hidden' | 'orphans' | 'trashed' {
     const collection = this.#collection;
     const row = new StoredRow(this.#host, collection, id);

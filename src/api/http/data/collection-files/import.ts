@@ -3,6 +3,9 @@
  *
  * A file takes many requests, and the member keeps nothing between them. The sender carries what spans requests: the
  * parents that other requests bring, the unique values that a dry run reports, and the end of the manual order.
+ *
+ * A description is the app's schema as plain data (src/core/schema/description.ts). The fields of the response, such as
+ * `claims` and `unshown`, are public. src/api/text/collection-file.ts explains them.
  */
 import { createHash } from 'node:crypto';
 import { HearsayError } from '../../../../../crdts/errors/error.ts';
@@ -96,7 +99,8 @@ function plansOf({ call: { store, body }, catalog, collection, rows }: Request):
   const host = batchingHostOf(store);
   const plans = rows.map((row) => new RowPlan(host, collection, row, (body['empty'] ?? 'keep') as EmptyCells));
   const relations = new RowRelations(host, catalog);
-  // The request that brings such a parent checks the references of that row.
+  // `otherIds` are the parents that other requests bring. They count as present and as having no parents themselves,
+  // because the request that brings one checks its references.
   const references = collection.fields.filter(({ description }) => description.reference?.onDelete === 'cascade');
   const registers = new Map(references.map(({ description }) => [description.storedName, undefined]));
   for (const id of (body['otherIds'] ?? []) as string[]) relations.propose({ collection, id, registers });

@@ -3,6 +3,9 @@
  *
  * Invariant: a value that the app shows already gets no edit. So an import can be repeated, and importing an export
  * does not overwrite the values that only a newer version of the app can read.
+ *
+ * A *shown* value is what the app reads. It differs from the *stored form* if the app transforms the field
+ * (shown-values.ts). `leftovers` are the records that remain of a deleted row (stored-row.ts).
  */
 import { hasCode } from '../../../../../crdts/errors/error.ts';
 import type { Host } from '../../../../../crdts/handles/host.ts';

@@ -7,6 +7,9 @@
  *
  * Invariant: a ready lookup proposes every row that has the values. It may propose others, because hashes collide and
  * earlier values are not removed. So the caller reads each row. A lookup does not see a batch that is being composed.
+ *
+ * A lookup is also dropped if more than `CHANGED_MAX` changed rows wait to be read. A collection is *described* if the
+ * member has its schema as plain data (src/core/schema/description.ts).
  */
 import { hasPrefix } from '../../../../../crdts/encoding/bytes.ts';
 import { hasCode } from '../../../../../crdts/errors/error.ts';

@@ -7,6 +7,9 @@
  *     const issues = rows.map((row) => relations.issuesOf(row));
  *
  * An instance keeps its answers, so use it within one synchronous step.
+ *
+ * A row is *described* if the member has the schema of its collection as plain data (src/core/schema/description.ts). A
+ * *group* is a list of fields whose values must be unique together.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { hasCode } from '../../../../../crdts/errors/error.ts';
@@ -65,7 +68,11 @@ export class RowRelations {
   readonly #isReadable: (key: string) => boolean;
   /** By key. */
   readonly #proposed = new Map<string, ProposedRow>();
-  /** Earlier answers by key. A missing row may be in the trash, an erased one is not, and a lost one was not purged either. */
+  /**
+   * Earlier answers by key. Each is about a row and the rows that it cascades from. It is *missing* if one of them does
+   * not exist or is in the trash, *erased* if one does not exist, and *lost* if one does not exist and is not being
+   * purged.
+   */
   readonly #missing = new Map<string, boolean>();
   readonly #erased = new Map<string, boolean>();
   readonly #lost = new Map<string, boolean>();
