@@ -13,6 +13,8 @@
  * JSON numbers are doubles. A fraction is rounded to the nearest double as usual: 1.10 becomes 1.1. Rounding an integer
  * is a surprise, because 1541815603606036481 and 1541815603606036500 may be two different ids. All input therefore goes
  * through `parseJson`, which rejects an integer that would lose digits.
+ *
+ * The tags and the escape are public. Clients of other releases send and read them, so they must not change.
  */
 import { HearsayError, overLimit } from '../../../crdts/errors/error.ts';
 import { DEPTH_MAX, type Value } from '../../../crdts/encoding/value.ts';

@@ -146,7 +146,9 @@ function operationOf(route: Route, components: Components): Node {
   };
 }
 
-/** `GET /v1/keys/{key}` is `getKeysKey`. */
+/**
+ * `GET /v1/keys/{key}` is `getKeysKey`. These ids are public, because generated clients name their methods after them.
+ */
 function operationId(method: string, path: string): string {
   const words = path.replace(/^\/(v1\/)?/, '').split(/[^a-zA-Z]+/);
   return method.toLowerCase() + words.map((word) => word.charAt(0).toUpperCase() + word.slice(1)).join('');

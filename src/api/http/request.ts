@@ -218,7 +218,7 @@ export function decodeBody({ media, isRaw, bytes }: RawBody): Readonly<Record<st
   return json as Record<string, unknown>;
 }
 
-/** Reads request bodies under a memory limit that users share (cluster/fair-share.ts). */
+/** Reads request bodies under a memory limit that users share (src/core/cluster/fair-share.ts). */
 export class BodyReader {
   readonly #room = new FairShare(BODIES_BYTES_MAX);
 

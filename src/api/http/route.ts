@@ -2,6 +2,9 @@
  * The definition of a route: its inputs, required permission, response and handler. The same definition drives request
  * validation (pipeline.ts) and /v1/openapi.json (openapi.ts). To add routes, export a list of them from a file in
  * routes/ and add it to routes.ts.
+ *
+ * A released route's method, path, parameters, JSON fields and error codes are public, and must not be renamed or
+ * removed.
  */
 import type { Invitations } from '../../platform/auth/invitation.ts';
 import type { IssueOptions } from '../../platform/auth/issuer.ts';

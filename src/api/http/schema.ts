@@ -30,7 +30,9 @@ export interface Schema {
   readonly required?: readonly string[];
   /** The schema of fields that are not in `properties`. If absent, they may have any value. */
   readonly additionalProperties?: Schema;
-  /** For responses only. */
+  /**
+   * `mismatchOf` ignores it. If a request has such a field, as with `orNull`, the route must check the value itself.
+   */
   readonly anyOf?: readonly Schema[];
 }
 

@@ -1,5 +1,6 @@
 /**
- * What an import does about stocks. It creates those that are absent, and recounts the others only in a stocktake.
+ * What an import does about stocks. It creates those that are absent. The others keep their amounts, unless the import
+ * is a *stocktake* (`isStocktake`). That *recounts* them: it sets each to the imported amount.
  *
  * Two members that both create a stock add its amount twice. So the connected members take turns. A quorum is read before
  * the import and written after it, for the members that are not connected.

@@ -39,7 +39,10 @@ import { type AskedType, storedType } from './kinds.ts';
 import { canonicalText } from './list-matching.ts';
 import { batchingHostAt } from './store-host.ts';
 
-/** What a description makes of the given object (values.ts). Names are the stored ones, except in `translated`. */
+/**
+ * The given object, translated by the published schema of its collection (src/api/http/data/rows/values.ts). Names are
+ * the stored ones, except in `translated`.
+ */
 export interface Described {
   /** Replaces the `value` of the body. */
   readonly fields: Fields;
@@ -144,12 +147,19 @@ export function fieldsOf(value: Value): Fields {
   return value;
 }
 
+/**
+ * Returns the expiry time, 0 for `ttlMs: null`, or undefined if the body has no `ttlMs`. See `expires` in
+ * assignment.ts.
+ */
 function expiresOf(host: Host<Writes>, { ttlMs }: Body): number | undefined {
   if (ttlMs === undefined) return undefined;
   return ttlMs === null ? 0 : expiryAt(host, { ttlMs: ttlMs as number });
 }
 
-/** Fields that expire together behave like one register: a read has their `ttlMs`, and a PUT without it ends it. */
+/**
+ * Whether a PUT without `ttlMs` must end the expiry of the given fields. Fields that expire together behave like one
+ * register: a read reports their `ttlMs`, and a PUT without it makes them permanent.
+ */
 function endsExpiry(host: Host<Writes>, map: Path, given: Fields): boolean {
   if (groupsIn(host, map, ({ length }) => length).next().done) return false;
   return (

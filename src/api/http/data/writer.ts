@@ -1,6 +1,8 @@
 /**
- * The one way in which requests write keys. Under a described collection it takes names and types from the description,
- * and confirms a row only if the app will show it. Any other key is written as it is given.
+ * The one way in which requests write keys. A collection is *described* if the app has published its schema
+ * (src/api/http/data/rows/values.ts, which also defines *stored name*, *issue* and *warning*). Under such a collection,
+ * the writer takes names and types from the description, and confirms a row only if the app will show it. Any other key
+ * is written as it is given.
  *
  * Each method *plans* an operation, and returns the function that writes it. A single request plans, checks and then
  * writes (`alone`). A batch plans and writes each operation in turn, and checks at its end (`finishBatch`).
@@ -44,7 +46,10 @@ import { type Address, operate, placeAt, remove } from './values.ts';
 import { type Described, fieldsOf, firstPosition, putMap, unchangedAt } from './whole-map.ts';
 import { hostOf } from '../../../../crdts/handles/host-owner.ts';
 
-/** The errors of a check. A retry gets the result of its first attempt instead, whatever has changed since. */
+/**
+ * The errors of a check. A retry with the same idempotency key must get the result of its first attempt instead,
+ * whatever has changed since. The routes see to that, with `orEarlierAttempt` or a `Refusal`.
+ */
 export const CHECK_CODES = ['InvalidRow', 'WriteRefused'];
 
 export interface Change {
@@ -163,7 +168,7 @@ export class Writer {
       const position = isNew && target.row.exists && !(ORDER in given) ? this.#append(target.row) : undefined;
       return this.#putAsGiven(address, put, { ...described, position });
     }
-    // A note such as `tasks/last-sync` is no attempt to write a row.
+    // A plain value under the collection's prefix, such as `tasks/last-sync`, is no attempt to write a row.
     const isMeantAsRow = (put.type ?? 'register') === 'register' && (isFields(given) || target.row.exists);
     if (isMeantAsRow && unchangedAt(this.places.key(key), put.type, put.body) === undefined) noteRegisterAsRow(target);
     return this.#putAsGiven(address, put);
@@ -277,7 +282,10 @@ export class Writer {
     return () => ({ place, type, written: deleteMap(this.host, key) });
   }
 
-  /** What a row stores under a field's name in the app, such as the value of an earlier version, is removed first. */
+  /**
+   * Returns the address with the field's stored name. If the row also stores something under the field's name in the
+   * app, as an earlier version of the app may have, the address stays as it is, so that this value is removed first.
+   */
   addressToRemove(address: Address): Address {
     const { key, fields } = address;
     const collection = fields.length === 1 ? this.#collectionAt(key) : undefined;

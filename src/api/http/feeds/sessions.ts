@@ -18,7 +18,10 @@ const TOKEN_CHECK_MS = 1_000;
 export type TokenRefusal = () => Error | undefined;
 
 export class RemoteSessions {
-  /** The id of this member, with which the ids of its sessions begin. */
+  /**
+   * The id of this member. The ids of its sessions must begin with it, because other members find the member to relay a
+   * request to from that prefix (src/api/http/routes/feeds.ts).
+   */
   readonly node: string;
   readonly #sessions = new Map<string, RemoteSession>();
 
@@ -51,7 +54,7 @@ export class RemoteSession {
   readonly #ended = new AbortController();
   #refusal: TokenRefusal = () => undefined;
   #timer: NodeJS.Timeout | undefined;
-  /** Monotonic times. */
+  /** Monotonic times: when the session expires, and until when `renew` has promised the feed to the consumer. */
   #expiresMs = 0;
   #promisedMs = 0;
   /** The sequence of the last batch that the consumer has received, and the one after it, whose response may be lost. */

@@ -26,7 +26,10 @@ import {
   writeJson,
 } from './wire.ts';
 
-/** The codes with which a member closes a tunnel without running its request. */
+/**
+ * The codes with which a member closes a tunnel without running its request. Members of other releases send them too,
+ * so they must not change. After any other code, a write counts as one that may have run.
+ */
 const REFUSALS: ReadonlySet<string | undefined> = new Set([NOT_RUN, 'Refused', 'SpacesOff']);
 
 /** The interval at which a waiting read checks whether its holder is suspected. */
@@ -145,7 +148,8 @@ class Exchange {
   async #send(body: RawBody | undefined): Promise<boolean> {
     const { route, call, url } = this.#forwarding;
     const request: ForwardedRequest = {
-      // A holder answers HEAD with a body, unless that is a stream.
+      // A HEAD is forwarded as its route's GET, and this member omits the body. Only for a stream of bytes is the HEAD
+      // itself forwarded, so that the holder does not send the stream.
       method: route.answer.type === 'bytes' ? call.method : route.method,
       url,
       headers: Object.fromEntries(forwardedHeadersOf(route).map((name) => [name, call.headers[name]])),
@@ -177,7 +181,8 @@ class Exchange {
     const { kind, status, headers } = jsonOf<Head>(first);
     if (kind === 'bytes') return { bytes: this.#stream(({ bytes }) => bytes, false), status, headers };
     if (kind === 'events') return { events: this.#stream(eventOf, true) };
-    // `Overloaded` would suggest that a write has not run.
+    // A write has run by now, but an `Overloaded` from this read would suggest that it has not. So the error is
+    // dropped, and the caller throws `OutcomeUnknown`.
     const whole = await this.#pipe.read().catch((error: unknown) => {
       if (!isWrite(this.#forwarding.route)) throw error;
     });

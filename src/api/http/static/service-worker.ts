@@ -26,6 +26,10 @@
  *   sign-in page. A captive portal cannot answer over HTTPS, so there the request fails and the cache is used.
  */
 
+/**
+ * Browsers store this URL and ask it for updates, so it must not change. Neither may `PREFIX` in the worker's source,
+ * by which a new worker finds the caches of earlier ones.
+ */
 export const WORKER = 'hearsay-sw.js';
 
 /**

@@ -8,7 +8,7 @@
  * *Ids.* A reader resumes a stream by sending the last id that it received. Ids can be a kilobyte long, so an event
  * omits its id if another event follows immediately. A reader that resumes may therefore receive a few events again.
  *
- * *Backpressure.* The next event is requested only after the previous one is written, so any backlog stays in the
+ * *Backpressure.* Only one event is requested ahead of the one that is being written, so any backlog stays in the
  * source of the events, which limits its size. Events that are serialised but not yet read share one memory limit
  * (frames.ts). A reader that consumes nothing for `STALL_MS` is disconnected and can resume.
  */

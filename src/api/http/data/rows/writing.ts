@@ -1,4 +1,9 @@
-/** Turns the insert or update of a row into edits, for `POST /v1/rows/{key}` and for a batch. */
+/**
+ * Turns the insert or update of a row into edits, for `POST /v1/rows/{key}` and for a batch.
+ *
+ * crdts/rows/row-layout.ts defines the internal fields of a row, such as `~edited`. A `Refusal` is an edit that fails
+ * the write, unless that is the retry of one that has succeeded under the same idempotency key.
+ */
 import { HearsayError } from '../../../../../crdts/errors/error.ts';
 import { Place } from '../../../../../crdts/handles/handles.ts';
 import { groupsIn, type Host, isPresent, readRecord } from '../../../../../crdts/handles/host.ts';
@@ -116,7 +121,10 @@ export function writeRow(places: ApiPlaces, request: RowWrite): void {
   }
 }
 
-/** Without edits, the write's quorum covers the stored row: an earlier update may have stored the values and missed it. */
+/**
+ * Without edits, the write still waits until a quorum has the stored row. An earlier update may have stored the same
+ * values here and missed its quorum, and its retry must not report success before the quorum has them.
+ */
 export function writeEdits(row: Place<Writes>, edits: readonly Edit[]): Writes {
   const host = batchingHostAt(row);
   return edits.length > 0 ? host.write(edits) : host.batch(() => {}, [row.map().path]);
@@ -165,7 +173,11 @@ export function editsOf(places: ApiPlaces, host: Host<Writes>, request: RowWrite
   return overLeftovers(host, map, inserted);
 }
 
-/** A stock's handle does not mark the row as edited, so an addition that meets the delete leaves only the stock. */
+/**
+ * Whether the map has any record apart from the stocks in its fields. A stock's handle does not write `~edited`. An
+ * addition that is concurrent with the delete of its row therefore leaves only the stock, which must not count as a
+ * row.
+ */
 function hasDataBesideStocks(host: Host<Writes>, map: Path): boolean {
   for (const [path] of groupsIn(host, map, ({ length }) => length)) {
     const stock = stockRecordAt(path);
