@@ -42,6 +42,7 @@ export interface Shared {
   readonly cursors: Cursors;
   readonly keyCounts: KeyCounts;
   readonly turns: Turns;
+  /** The limit on connections with a login. Each takes one *place* in its user's share. */
   readonly places: FairShare;
   readonly memory: FairShare;
   readonly logger: Logger;

@@ -29,7 +29,8 @@ function listAt(call: Call, name: Bytes): Counted {
   const key = call.key(name);
   key.expect('list');
   const list = key.list();
-  // So a `MULTI` cannot have more lists than the cache, which would lose its counts between two attempts.
+  // This charge limits a `MULTI` to as many lists as the cache of counts holds. With more, the cache would lose counts
+  // between two attempts (transaction.ts), and the counting would never finish.
   call.transaction.spend(WORK_MAX / COUNTED_LISTS_MAX);
   return { list, length: call.transaction.keeping(() => list.length) };
 }

@@ -28,6 +28,7 @@ interface Gap {
   readonly to: Path;
 }
 
+/** Counts the *work* of a command, in the unit of `WORK_MAX` (src/api/redis/limits.ts). */
 export interface Budget {
   /** Both may throw, to end the scan. */
   spend(work: number): void;
@@ -111,7 +112,8 @@ export class LiveRecords {
     end: Path,
     budget: Budget,
   ): Generator<readonly [Path, readonly Entry[]]> {
-    // The current stretch of tombstones began here. So many of them are neither in a gap nor paid for.
+    // The current stretch of tombstones began at `stretchFrom`. `stretchCount` of them are neither in a gap yet nor
+    // charged to the budget.
     let stretchFrom = start;
     let stretchCount = 0;
     for (let at = start; at < end; ) {

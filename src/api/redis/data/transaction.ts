@@ -3,6 +3,8 @@
  * written until the attempt has succeeded (keyspace.ts), so an error or a limit leaves nothing half applied.
  *
  * It also counts the work. Too much of it fails the command, unless a cache has kept the result: then it throws `Again`.
+ *
+ * src/api/redis/limits.ts defines *work*, and plain-keys.ts defines a *plain* key.
  */
 import { deadlinePath, isDeadlinePath } from '../../../../crdts/deadlines/deadline-path.ts';
 import { HearsayError } from '../../../../crdts/errors/error.ts';
@@ -231,7 +233,8 @@ export class Transaction implements Host<void>, Budget {
   }
 
   spend(work: number): void {
-    // A list keeps its counts only for whole ranges, and one range of large items may have more bytes than a page.
+    // A list caches its counts only for whole ranges of items. The charge for a record is capped, because one range of
+    // large items could exceed `PAGE_WORK`. Each attempt would then throw `Again` before it had cached anything.
     if (this.#isKeeping) return this.spendOnce(Math.min(work, 32));
     this.#work += work;
     if (this.#work > WORK_MAX) throw tooMuchWork();
