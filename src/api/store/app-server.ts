@@ -1,6 +1,7 @@
 /**
- * A member's part in serving one web app from several machines. It keeps the member's report up to date
- * (types/app-servers.ts), and tells the responder for the shared name which members are alive.
+ * A member's part in serving one web app from several machines. It keeps the member's *report* up to date, which is
+ * replicated as JSON (src/api/types/app-servers.ts). It also tells the *responder* which members are alive. That
+ * answers multicast DNS queries for the *shared name*, the host name of the app on all members (shared-name.ts).
  *
  * Interfaces, files and certificates change without notification, so it polls. It writes only when the report has
  * changed, so an idle cluster has no traffic from it.
@@ -117,7 +118,8 @@ function nameMembersOf(node: Node, name: string | null, own: readonly LanAddress
   // A member's entry can arrive before its report. A former member's address may still be in an answer.
   const listed = node.members().flatMap(({ addresses }) => addresses.filter((each) => URL.canParse(each)).map(hostOf));
   return {
-    // A member that is joining may have no data yet, and one that is returning sends none.
+    // A member that is joining may have no data yet. One that is returning, as after a restore, sends none until it has
+    // caught up.
     isServing: identity.self.status === 'up' && !identity.isRemoved && !identity.isReturning,
     own,
     alive: addressesOf(alive),

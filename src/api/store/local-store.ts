@@ -23,7 +23,9 @@ import { type Removal, Store, type StoreBackend, type StoreFeatures, type TokenO
 import { AppUpdate } from '../../runtime/leaves/app-update.ts';
 import { updateReporter } from './update-event.ts';
 
-/** Present while the app has paused sync. */
+/**
+ * A key in the storage, so it must not change (docs/reference/FORMATS.md). It is present while the app has paused sync.
+ */
 const PAUSED_KEY = 'h\0\0z';
 
 export interface StoreParts extends Omit<SpaceParts, 'space' | 'grant' | 'readiness'> {
@@ -307,7 +309,8 @@ class LocalStore implements StoreBackend {
   async revokeToken(id: string): Promise<void> {
     const { node } = this.space;
     this.space.checkOpen();
-    // This may use the margin of a full disk, because the token's holder may be the one who fills it.
+    // There is no `checkRoom` here. A revocation must work on a nearly full disk, because the token's holder may be the
+    // one who fills it.
     node.change((replica, at) => replica.admin.revoke(id, at));
     await node.disk.limited(node.flush());
   }

@@ -1,7 +1,7 @@
 /**
- * The store's server. One port carries the HTTP API, its WebSockets, the files of a web app and peer connections.
- * It also carries the web console, unless there is an app. The console then has a second port, and so its own origin,
- * which keeps its token from the app's scripts. Redis clients have a port of their own too (redis/server.ts).
+ * The store's server. One port carries the HTTP API, its WebSockets, the files of a web app and peer connections. It
+ * also carries the web console, unless there is an app. The console then has a second port, and so its own origin,
+ * which keeps its token from the app's scripts. Redis clients have a port of their own too (src/api/redis/server.ts).
  *
  * Invariant: requests are answered from the moment `serve` resolves until `close` is called.
  */

@@ -4,6 +4,8 @@
  *
  * A space that the user may no longer read, or that was deleted, gets a grant without prefixes. Its replica then evicts
  * all data and withholds the user's unsent writes, as the default space does for a lost prefix.
+ *
+ * Its *tally* counts the user's work in the space that is on no member (src/api/store/device/tally.ts).
  */
 import { HearsayError, hasCode } from '../../../../crdts/errors/error.ts';
 import { type Grant, writableOf } from '../../../core/cluster/grants.ts';
@@ -26,7 +28,9 @@ import { SpaceApi } from '../space/space-api.ts';
 import type { Loaded } from './space-storage.ts';
 import { Tallier } from './tally.ts';
 
-/** Present once a member has said that the space is deleted. */
+/**
+ * A key in the space's storage, so it must not change. It is present once a member has said that the space is deleted.
+ */
 const DELETED_KEY = 'h\0\0h';
 
 const NO_RIGHTS: Grant = { id: '', mode: 'read', prefixes: [], writable: [], expiresMs: null };
@@ -123,7 +127,8 @@ export class ConnectedSpace implements Loaded, SharedCopy {
     space.context.space = new SpaceApi(space);
     space.node.addGuard(() => {
       if (this.#isDeleted) throw spaceDeleted(name);
-      // While the list of spaces cannot be stored, it may still say that this one has nothing to upload.
+      // Writes are refused while the default space cannot store the list of spaces (entries.ts). The stored list may
+      // still say that this space has nothing to upload, so a restart could overlook the write.
       const stalled = home.space.storage.room?.stall.error;
       if (stalled !== undefined) throw stalled;
       guard?.(space);

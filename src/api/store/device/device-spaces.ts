@@ -2,6 +2,9 @@
  * The named spaces of a leaf: which are on the device, which are loaded, and whether everything is saved. It is a feature
  * of the default space, and the same on every platform (space-storage.ts).
  *
+ * A space's *tally* counts the user's work in it that is on no member. The *list* is the durable list of the device's
+ * spaces, with their tallies (entries.ts). In a *review*, background.ts decides which closed spaces to load.
+ *
  * Invariant: `status().isSaved` is true only if the tally of every space is known and empty.
  */
 import { Opaque } from '../../../../crdts/handles/opaque.ts';
@@ -240,7 +243,7 @@ export class DeviceSpaces<Space extends Loaded> extends Opaque implements Device
     const tallies = context.isDestroyed ? [] : [this.#tallier.read(), ...present.map(({ tally }) => tally)];
     tallies.push(this.#isDiscovering ? undefined : (this.#parts.spaceStorage.homeFiles?.() ?? NOTHING));
     const counted = deviceStatusOf(tallies, present.length);
-    // Not a sum: a tab reports its work until after the tallies have it.
+    // A tab goes on reporting its work for a while after the tallies include it. A sum would count that work twice.
     const unsent = Math.max(counted.unsent, this.#busyInTabs.length);
     const failed =
       present.find(({ loaded }) => loaded?.stall) ??

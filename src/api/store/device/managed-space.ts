@@ -1,4 +1,11 @@
-/** One named space of a device, loaded or not. Its loads, unloads and erasures run one after the other. */
+/**
+ * One named space of a device, loaded or not. Its loads, unloads and erasures run one after the other.
+ *
+ * Its *tally* counts the user's work in it that is on no member. The *list* is the durable list of the device's spaces,
+ * and entries.ts describes a space's entry there. The *background* loads closed spaces that have work to do
+ * (src/api/store/device/background.ts). kept-spaces.ts explains the spaces that are *kept up to date*, and their
+ * *versions*.
+ */
 import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { HISTORY_LOST } from '../../../core/cluster/space-grants.ts';
 import { failureOf } from '../../../runtime/node/failure.ts';
@@ -48,7 +55,7 @@ export class ManagedSpace<Space extends Loaded> {
   /** Undefined for a new space, so that one which starts without a right is not reported as lost. */
   #state: Tally['state'] | undefined;
   #returned: Entry['returned'];
-  /** The last of those versions that the copy has, and the one that it will have once it has caught up. */
+  /** The last `reportedVersion` that the copy has, and the one that it will have once it has caught up. */
   #version: string | undefined;
   #fetchedVersion: string | undefined;
   #last: Promise<unknown> = Promise.resolve();
@@ -149,7 +156,7 @@ export class ManagedSpace<Space extends Loaded> {
       this.#tally === undefined || this.isErasing || (rights !== undefined && rights !== this.#entry.rights);
   }
 
-  /** The space has a storage that was written without the list. */
+  /** Call if the space's storage was written without an update of the list. Its tally must then be counted again. */
   doubt(): void {
     this.isPresent = true;
     this.#doubtCount++;

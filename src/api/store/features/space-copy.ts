@@ -1,6 +1,7 @@
 /**
- * One loaded copy of a named space on a member: a `LocalSpace` with a storage inside the member's. The state machine of the
- * member's spaces starts it, connects it through channels, and ends it.
+ * One loaded copy of a named space on a member: a `LocalSpace` with a storage inside the member's. The *state machine*
+ * of the member's spaces starts it, connects it through channels, and ends it. src/core/spaces/contract.ts describes
+ * the calls in both directions.
  */
 import type { Clock } from '../../../../crdts/causality/clock.ts';
 import { HearsayError } from '../../../../crdts/errors/error.ts';
@@ -227,7 +228,7 @@ export class SpaceCopy implements NodeCopy, SharedCopy {
     return this.#isRunning && this.#replica.isContainedBy(node);
   }
 
-  /** A failed replica's memory is ahead of the store, so it vouches for nothing. */
+  /** A failed replica's memory may be ahead of its storage, so it must not confirm that it or a peer has any data. */
   get #isRunning(): boolean {
     return this.space.node.failure === undefined;
   }
@@ -286,7 +287,7 @@ export class SpaceCopy implements NodeCopy, SharedCopy {
     return engine.clock.contains(events);
   }
 
-  /** Loading the copy has corrected its directory row already. */
+  /** It repairs only the records. Loading the copy has corrected its row in src/core/spaces/directory.ts already. */
   async repair(signal: AbortSignal | undefined): Promise<string | undefined> {
     // A repair needs a connected holder. Without one, its report says so.
     await this.space.synced({ timeoutMs: QUORUM_TIMEOUT_MS, signal }).catch(() => {});

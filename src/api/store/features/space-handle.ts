@@ -232,7 +232,10 @@ class HandleBackend implements SpaceBackend {
   }
 }
 
-/** Forwards the reads and writes of one handle to the copy's host, for as long as both are open. */
+/**
+ * Forwards the reads and writes of one handle to the copy's host, for as long as both are open. Released bundles call
+ * its members by name, so those must not change (frozen-names.ts).
+ */
 class SpaceHandleHost implements WritingHost {
   isClosed = false;
   readonly positions = positions;

@@ -2,6 +2,10 @@
  * Removes the rows whose time in the trash is over, with everything that cascades from them. It also finishes the purges that
  * devices have begun. It works from descriptions, so a member needs no code of the app.
  *
+ * A row's *mark* is its register `~trashed`. Its *note* is the member's local entry for it, with the time at which the
+ * member got the mark (trash-notes.ts). A *slice* is the work of one turn of the event loop. A holder's *rank* is its
+ * position among the holders, sorted by id. An event is *late* if the clock of the purge lacks it.
+ *
  * It goes from the top down. A row is replaced by the flag `~purged`, then its children are, and then the flag goes:
  *
  *     project (trashed)      project (~purged)      project (~purged)
@@ -91,7 +95,7 @@ export class Purge {
   readonly #space: LocalSpace;
   readonly #notes: TrashNotes;
   readonly #horizon: Horizon;
-  /** That of the current run. */
+  /** The schema that the current call of `run` uses. */
   #catalog = new Catalog([]);
   /** The rows that may still be removed before the next check of the holders. */
   #rowsLeft = 0;
@@ -289,7 +293,8 @@ export class Purge {
     if (this.#hasId(root)) this.#erase(root, seen, true);
     // A device has removed only what it had. The fields and files that are left are listed as unsaved by their devices.
     else if (this.#isPurged(map)) this.#write(this.#removalsOfDocuments(seen.events, root));
-    // The mark has met a delete without a trash. The orphans of that one are not ours to remove.
+    // The row has a mark but no `id`, because it was also deleted without the trash. That delete's orphans are not this
+    // purge's to remove.
     else this.#write([removeRecord(map + TRASHED_SUFFIX)]);
     const flagged = this.#isPurged(map) ? [root] : [];
     for (let row = flagged.pop(); row !== undefined; row = flagged.pop()) {
@@ -358,7 +363,7 @@ export class Purge {
       if (referrer.onDelete === 'clear' || isSeen(id)) yield id;
   }
 
-  /** A value that a refusal has brought back is as old as its original. */
+  /** Whether a live entry is missing from `events`. A compensating value counts as the event of its original. */
   #isLate(events: Clock, entry: Entry): boolean {
     if (entry.kind !== 'live' || events.has(entry.actor, entry.n)) return false;
     const { actor, n } = compensatingValueAt(this.#space.replica.engine, entry)?.original ?? entry;
@@ -404,7 +409,7 @@ export class Purge {
       .filter(({ path }) => path !== flag && path !== map + ID_SUFFIX)
       .map((removal) => (isEdited ? spare(removal) : removal));
     const id = removeRecord(map + ID_SUFFIX);
-    // The flag and the removal of `id` are in one batch, because a flag beside an `id` is void.
+    // The flag and the removal of `id` are in one batch, because `#visit` removes a flag that it finds beside an `id`.
     if (isFlagged) this.#notes.clocks.within(seen, () => this.#write([turnOn(flag, 0), id, ...fields, ...belongings]));
     else this.#write([...belongings, id, ...fields]);
     this.#rowsLeft--;

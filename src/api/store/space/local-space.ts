@@ -156,7 +156,7 @@ export class LocalSpace implements SpaceBackend {
     return {
       forget: async (key, instead) => {
         node.change((replica) => replica.deleteLocal(key));
-        // A call from another tab may end with its options.
+        // A call from another tab may have its options as the last argument, in the place of an omitted `instead`.
         if (instead instanceof Uint8Array) node.keep(key, instead);
         this.forgetCount++;
         await node.disk.limited(node.flush());

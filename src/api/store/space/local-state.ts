@@ -35,7 +35,7 @@ export interface LocalItems {
     Timed & { readonly bytes: Uint8Array; readonly isComplete: boolean; readonly isReturned: boolean };
   /** A move by an undo that has no validation result yet (undone-moves.ts). `field` is the stored name of the reference. */
   readonly undone: Item & Timed & { readonly field: string; readonly parent: string };
-  /** An orphan that was listed (orphans.ts). `digest` changes with its values. */
+  /** An orphan that was listed (src/app/collections/orphans/orphans.ts). `digest` changes with its values. */
   readonly orphan: Required<Item> & { readonly reason: string; readonly digest: string };
   /** A file that an undo has written back (written-back.ts). `name` is the file's id. */
   readonly file: Required<Item> & Timed & { readonly description: FileDescription };

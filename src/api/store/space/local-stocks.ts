@@ -7,6 +7,11 @@
  * `fetch` and `done`.
  *
  * A store that ends gives its shares away: a leaf with `returnAll`, and a member with features/hand-over.ts.
+ *
+ * A *standing reserve* is an amount that a leaf keeps in its share. After a take, it asks the members for a *refill*. A
+ * *gift* is the write that moves a part of a share to another replica.
+ *
+ * Released bundles call members of this class by name, as `host.stocks`, so those must not change (frozen-names.ts).
  */
 import type { Edit } from '../../../../crdts/engine/engine.ts';
 import { HearsayError, hasCode } from '../../../../crdts/errors/error.ts';
@@ -219,7 +224,7 @@ export class LocalStocks implements SpaceStocks {
     return this.isRefilling ? Promise.all([returning, this.#returnRefills().catch(() => {})]) : returning;
   }
 
-  /** Returns the gifts of the refills that were under way, once they have arrived. */
+  /** Waits for the refills that were under way, and gives those shares back to a member too. */
   async #returnRefills(): Promise<void> {
     await this.until(() => !this.isRefilling, AbortSignal.timeout(RETURN_MS));
     await this.#returnHeld();

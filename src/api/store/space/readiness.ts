@@ -33,7 +33,10 @@ export class Readiness {
   readonly #memory: LeafMemory | undefined;
   /** True if there was no other node to wait for when the store started. */
   readonly isAlone: boolean;
-  /** When the store was opened, if it already belonged to a cluster. It stands in for a contact that 0.3.0 has not stored. */
+  /**
+   * When the store was opened, if it already belonged to a cluster. It stands in for the time of the last contact with
+   * a member if none is stored, as in a store of 0.3.0.
+   */
   readonly #reopenedMs: number | undefined;
   readonly #areFeaturesReady: () => boolean;
   /** The monotonic time at which a member was first reached. */
@@ -41,7 +44,7 @@ export class Readiness {
   #isReady = false;
   #end: HearsayError | undefined;
   readonly #readyWaiters = new Waiters<symbol>();
-  /** Keyed by the sync mark taken at the time of each call. */
+  /** Keyed by the result of `ReplicaCore.markSync` at the time of each call. */
   readonly #syncWaiters = new Waiters<{ isReached(): boolean }>();
   /** A summary of links and members at the last reported change. Empty if a listener may know another state. */
   #seen = '';

@@ -2,6 +2,11 @@
  * A *handle*, such as `store.register('x')`, reads and writes through a *host*. This is the host for a store. It routes
  * writes to the node or, inside `batch()`, to the batch being built. It also applies write options such as quorums and
  * operation ids.
+ *
+ * The edits of an open batch are kept in a *draft*, which reads inside the batch see (src/api/writes/draft.ts). A write
+ * that *skips* what is already stored *relies on* the earlier events, and its quorum must cover them (relied-on.ts).
+ *
+ * Released bundles call the members of `WritingHost` by name, so those must not change (frozen-names.ts).
  */
 import type { Actor, Dot } from '../../../../crdts/causality/dot.ts';
 import type { Edit, Engine } from '../../../../crdts/engine/engine.ts';
@@ -301,7 +306,8 @@ export class StoreHost implements Host<Write> {
     try {
       return this.#drafting.compose(compose);
     } catch (error) {
-      // The first attempt may have taken the last items itself.
+      // The retry of an operation that was already applied must not fail for lack of stock, because its first attempt
+      // may have taken the last items itself. It goes on without edits, and gets the first attempt's result.
       if (!isShortage(error) || !this.#isRepeated(operationId)) throw error;
       this.context.skipped.clear();
       return [];

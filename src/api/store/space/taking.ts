@@ -23,7 +23,9 @@ export interface FetchOptions extends Omit<RequestOptions, 'timeoutMs'>, WaitOpt
   readonly operationId?: string | undefined;
 }
 
-/** The manager of a space's stocks, wherever that is open. */
+/**
+ * The manager of a space's stocks, wherever that is open. Released bundles call some members by name (frozen-names.ts).
+ */
 export interface SpaceStocks extends StockManager {
   reserve(map: Path, amount: number, options?: ReserveOptions): Promise<void>;
   release(map: Path): Promise<void>;

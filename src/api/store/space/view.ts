@@ -98,7 +98,10 @@ export class View extends Handles<Write, ViewHost> {
   }
 }
 
-/** Forwards every call to the store and adds the view's options to writes. */
+/**
+ * Forwards every call to the store and adds the view's options to writes. Released bundles call its members by name, so
+ * those must not change (frozen-names.ts).
+ */
 class HostWithWriteOptions implements ViewHost {
   readonly #store: WritingHost;
   readonly #writeOptions: ResolvedWriteOptions;
