@@ -6,6 +6,10 @@
  *
  * Nothing marks such a file as an export, so import reads it like any other. It removes an apostrophe only where an
  * export would have put one. `'s-Hertogenbosch` in somebody's own file therefore keeps its apostrophe.
+ *
+ * Users keep these files, so import must go on reading what earlier releases wrote, including `STORED_SUFFIX` and
+ * `VALUE_TAG`. `FileColumn`, `RowReport`, `ImportAnswer` and `ExportEnd` are JSON of the HTTP API, so their fields are
+ * public.
  */
 import type { ValueKind } from '../../core/schema/description.ts';
 import type { RowIssue } from '../../core/schema/row-input.ts';
@@ -27,7 +31,7 @@ export interface FileColumn {
   /** Of a value, or of an element of a set. For an untyped field, this is a guess: the kind of its default, or else those that it accepts, if any. */
   readonly kinds: readonly ValueKind[];
   readonly isUntyped?: true;
-  /** The default is '', which therefore needs no mark. */
+  /** The default is '', so an empty cell can stand for the empty string. */
   readonly isBlankByDefault?: true;
   /** `self` and `tree` refer to the same collection. `tree` cascades, so it may have no cycle. */
   readonly reference?: 'other' | 'self' | 'tree';
