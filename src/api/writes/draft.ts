@@ -143,7 +143,8 @@ export class Draft {
   #try({ path, decide, origin }: Edit, dot: Dot): void {
     const before = this.#entries(path);
     const decision = readStored(path, () => decide(before, dot));
-    // A removal finds no dot in a hidden record, but will remove the stored ones.
+    // A hidden record has expired with its key, and reads as empty (crdts/records/hidden.ts). A removal finds no dot in
+    // it, but will remove the stored ones.
     if (decision === null && !isHidden(before)) return;
     const after = decision === null ? [] : entriesAfter(decision, dot, draftTime(origin));
     this.#records.set(path, after);
