@@ -85,7 +85,7 @@ interface Draft extends UnsavedRow {
   kind: UnsavedRow['kind'];
   readonly values: Record<string, unknown>;
   isMoved?: true;
-  /** What the write did to the mark of the trash. */
+  /** What the write did to the row's *mark*, the register `~trashed`. */
   trashKind?: 'delete' | 'restore';
   /** A delete that also removes that mark is a purge. */
   isMarkRemoved?: true;

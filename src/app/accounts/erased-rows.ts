@@ -2,7 +2,10 @@
  * Lists as unsaved a row that a purge has erased after this device had moved it out (src/app/collections/orphans/moved-rows.ts), and
  * writes it again.
  *
- * The copy stays until members have validated the return. A refused return is listed as the row's insert, and comes with the copy again.
+ * A *move* changes a row's cascading reference to another parent. The *copy* is what the device kept of the row and its
+ * children at the move (moved-copies.ts). A *return* writes the rows again from that copy, and is unrelated to a
+ * recovery window. The copy stays until members have validated the return. A refused return is listed as the row's
+ * insert, and comes with the copy again.
  *
  * Rows are inserted through their collections. Documents and files return as in an undo: the same chunks are written again, and
  * `hearsay/files` then checks that each file has contents (src/app/live/written-back.ts).
@@ -156,7 +159,8 @@ export class Erased {
     const refusals = refusalsOf(host.context);
     const keys = ordered.map(({ definition, id }) => `${definition.name}/${id}`);
     const saved = savedByCopy(refusals.list, this.#copy, root.definition, keys);
-    // The mark comes first, so that the return is never durable alone. The write reports a failure of either change.
+    // The copy is marked as returned first, so that the return is never durable without that mark. The write reports a
+    // failure of either change.
     copiesIn(refusals)
       .change([], [storedCopy(keys[0]!, this.#copy, true)])
       .catch(() => {});
@@ -195,7 +199,7 @@ export class Erased {
     return [...ordered.values()];
   }
 
-  /** A clearing reference to a missing row stays empty. */
+  /** A *clearing* reference, whose `onDelete` does not cascade, stays empty if its row is missing. */
   #insert(store: AppStore<Write>, row: CopiedRow): void {
     const values = { ...row.values };
     for (const each of this.#missingIn(row)) if (!isCascading(each)) delete values[each.column.name];
@@ -212,7 +216,11 @@ export class Erased {
     if (names.length > 0) void localCollection(store, row.definition).update(row.id, values);
   }
 
-  /** It adds the edits that were made after the move and refused, because they build on the copy. */
+  /**
+   * It adds the edits that were made after the move and refused, because they build on the copy. A record's `slot` is
+   * the name of its chunk field (crdts/documents/chunk-path.ts). A name with `:~`, such as the root marker's, is no
+   * edit.
+   */
   #documentsWrite(host: WritingHost, isOwned: (key: string) => boolean): () => void {
     const { records, atMs } = this.#copy;
     const isChunk = ({ type, value }: RefusedRecord): boolean => type === 'document' && value.length > 0;
