@@ -86,7 +86,8 @@ export function saveAgain(
   const isStored = table.exists(id);
   const erased = isStored ? undefined : Erased.of(table.hub, definition, change);
   if (erased !== undefined) {
-    // The copy was made after the change, so it has the other values, and has counted the additions.
+    // `erased` is this device's copy of the purged row (erased-rows.ts). The copy was made after the change, so it has
+    // the change's other values, and has counted its additions. Only the references are taken from the change.
     const names = definition.references.map(({ column }) => column.name);
     const references = names.filter((name) => kind === 'insert' || name in change.values);
     return erased.save(store, {

@@ -91,7 +91,8 @@ export function refusedActions(
       listOf(
         refusals,
         (stored) => groupsOf(stored).all.map((records) => actionOf(records, declared, refusals)),
-        // The edits of a document may have grown since the app read the item.
+        // An item's id is that of its last batch. More edits of a document may have joined the item since the app read
+        // it. The user has not seen those, so only the batches up to `id` are dismissed.
         (stored, id) =>
           (groupsOf(stored).byBatch.get(id) ?? []).map((each) => each.id).filter((each) => batchOf(each) <= id),
       ),
@@ -159,7 +160,10 @@ function groupsOf(stored: readonly StoredRefusal[]): Groups {
   return result;
 }
 
-/** A member of an earlier release names no chunk field, and does not say what happened to the document. */
+/**
+ * `slot` is the name of the field that holds the chunk (src/core/cluster/notices.ts). A member of an earlier release
+ * leaves it empty and does not say what happened to the document, so its record never counts as a delete.
+ */
 const isDocumentDelete = ({ slot, value, isDropped }: StoredRefusal): boolean =>
   slot !== '' && value.length === 0 && !isDropped;
 
