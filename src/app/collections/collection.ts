@@ -337,13 +337,14 @@ export class Collection<F extends Fields> extends Opaque {
     const stocks = fields.filter(isStockEdit);
     const writeWithStocks = (): void => {
       void writeRow();
-      // The stocks come last, so that they begin a new generation once the leftovers are removed.
+      // The stocks come last, so that they begin a new generation once the leftovers are removed. `sealsOf` keeps the
+      // amounts of an earlier row with this id out of the new one (crdts/stocks/stock-records.ts).
       for (const { field } of mayBeUsed ? stocks : [])
         void this.#host.write(sealsOf(this.#host, map + suffixOf(field, 'stock')));
       this.#changeStocks(map, stocks);
     };
     const write = stocks.length === 0 ? writeRow() : this.#host.batch(writeWithStocks);
-    // Inside a batch, all writes are one object, which cannot hold every id.
+    // Inside a batch, all writes are one object, so `id` cannot be set on it. Each insert returns a proxy instead.
     const result = new Proxy(write, {
       get: (_, name: keyof Write | 'id') => {
         const member = name === 'id' ? id : write[name];

@@ -12,6 +12,10 @@
  * Without a complete index, or with too many exceptions, the answer comes from a scan of all rows.
  *
  * Invariant: the result is the same either way.
+ *
+ * src/core/replica/data/index-sets.ts explains index sets and stale marks, and src/app/live/consistent-view.ts the view
+ * and its steps. The *open batch* is what the engine has applied but not yet closed. A *running batch* is a local write
+ * or `store.batch` that is still being composed. The engine has none of its edits yet.
  */
 import { Reader } from '../../../../crdts/encoding/bytes.ts';
 import type { Engine } from '../../../../crdts/engine/engine.ts';

@@ -11,6 +11,9 @@
  * Entries are in the order of the query only as far as the sorted fields go. Text counts only with the locale 'binary',
  * because `Intl` has no sort keys to store. Entries that agree up to that point are a *group*, which is sorted in
  * memory.
+ *
+ * A *part* is the encoding of one value in a key (keys.ts). layout.ts says which entries a row has, and which rows are
+ * *irregular* and have none.
  */
 import type { Key } from '../../../../crdts/ordered/store.ts';
 import { endOfKeys } from '../../../../crdts/ordered/stored-map.ts';

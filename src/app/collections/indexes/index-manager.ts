@@ -57,7 +57,9 @@ export class IndexManager {
     const outdated = layout.hasWords && StoredSet.find(engine.store, sets, layout.prefix, layout.baseSignature);
     const earlier = StoredSet.find(engine.store, sets, layout.prefix, withEarlierWords(layout.baseSignature));
     if (earlier !== undefined) sets.drop([earlier.key]);
-    // With both sets, an older release has run in between. It has left the words of deleted rows in the newer one.
+    // `earlier` and `outdated` are this definition's sets with versions 2 and 1 of the index of words (signature.ts).
+    // If `outdated` exists beside `stored`, an older release has run since `stored` was built. That release has left
+    // the words of deleted rows in `stored`, so both sets are dropped.
     if (outdated) sets.drop(stored === undefined ? [outdated.key] : [outdated.key, stored.key]);
     else if (stored !== undefined) this.#adopt(stored);
   }
@@ -67,6 +69,7 @@ export class IndexManager {
     if (this.#layout.hasWords) this.#words = new WordIndexManager(stored, this.#layout.indexes.length, this.#host.wake);
     this.#stale = stored.marks();
     this.#marked = new Set(this.#stale);
+    // The name `keeper` is frozen: released bundles of `hearsay/collections` set this property too.
     this.#sets.sets.get(stored.key)!.keeper = (names) =>
       this.#host.withoutWrites(() => this.#index(stored, names, this.#sets.wordBudget));
   }

@@ -11,6 +11,9 @@
  * another follows. So 1 takes two bytes, and 99,999 takes four.
  *
  * Values that are ties have the same bytes, such as `false` and 0. A letter for the *kind* tells them apart.
+ *
+ * This is a stored format, and members send it to HTTP clients (remote-finder.ts). To change it, raise `LAYOUT_VERSION`
+ * in signature.ts.
  */
 import { malformed } from '../../../../crdts/encoding/bytes.ts';
 import { type Direction, rankOf, RANKS } from '../queries/sorting.ts';

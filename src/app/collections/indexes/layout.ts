@@ -11,6 +11,9 @@
  *
  * A row is *irregular* if entries cannot describe it: a field that matters expires or is corrupt, an indexed value is an
  * object or too long for a key, a set is too large, or it shows a default that varies. Such a row keeps a stale mark, so queries read it directly.
+ *
+ * src/core/replica/data/index-sets.ts explains stale marks, which are unrelated to the mark of the trash (`~trashed`).
+ * Entries and the numbers of the indexes are stored. To change what they hold, raise `LAYOUT_VERSION` in signature.ts.
  */
 import { readStored } from '../../../../crdts/errors/corruption.ts';
 import { DEADLINE_SUFFIX } from '../../../../crdts/deadlines/deadline-path.ts';
@@ -146,7 +149,10 @@ export class Layout {
     return input !== output && encoded(output) !== encoded(input) && encoded(output) === this.defaultOf(name);
   }
 
-  /** Follows `RowReader.decode`. */
+  /**
+   * It must give the same values as `RowReader.decode` (src/app/collections/reading/rows.ts), or an index and a scan
+   * would disagree.
+   */
   #valuesOf(engine: Engine, map: Path, accept: AcceptDefault): Map<string, unknown> | undefined | typeof IRREGULAR {
     let isExpiring = false;
     const whole = engine.wholeRows?.rowAt(map);

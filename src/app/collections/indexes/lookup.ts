@@ -165,7 +165,7 @@ export class Lookup {
   }
 }
 
-/** Whoever reads the row reports the record. */
+/** Returns undefined for a corrupt record. A lookup does not fail for it, because reading that row reports it. */
 function unlessDamaged<Result>(read: () => Result): Result | undefined {
   try {
     return read();

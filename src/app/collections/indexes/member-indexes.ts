@@ -96,7 +96,10 @@ export class MemberIndexes implements IndexesFeature {
     return manager;
   }
 
-  /** An upload has thousands of batches in one turn. The first step of a build therefore cannot wait for the background. */
+  /**
+   * A leaf may send thousands of batches that are validated in one turn of the event loop, in which no background step
+   * runs. So this runs the first step of each new build at once.
+   */
   prepare(): void {
     for (const manager of this.#new.splice(0)) manager.step();
     this.#upkeep?.update();
@@ -165,7 +168,11 @@ export class MemberIndexes implements IndexesFeature {
   }
 }
 
-/** A client with version 1 of words has other keys outside ASCII. Without an answer, it reads the rows itself. */
+/**
+ * A client may be of an earlier release, whose signature has an earlier version of the index of words (signature.ts).
+ * Version 1 has other keys outside ASCII, so its searches are answered only for ASCII letters and digits. Without an
+ * answer, a client reads the rows itself.
+ */
 function canAnswer(layout: Layout, { signature, words }: IndexRequest): boolean {
   if (signature === layout.signature) return true;
   if (layout.hasWords && signature === withEarlierWords(layout.baseSignature)) return true;

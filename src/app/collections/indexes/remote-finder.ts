@@ -27,7 +27,10 @@ import type { StoredSet } from './stored-set.ts';
 /** A search with at most this many results reads them all, instead of the rows of another index. */
 const FEW_ROWS = 1_000;
 
-/** A limit that the member refuses before it is reached. */
+/**
+ * Asks for all entries. A member gives no answer if there are more than `INDEX_ENTRIES_MAX`, so an answer to this limit
+ * is never cut short.
+ */
 const ALL = INDEX_ENTRIES_MAX + 1;
 
 export interface Found {

@@ -2,6 +2,8 @@
  * The stored keys of one index set. src/core/replica/data/index-sets.ts lists them.
  *
  * No peer has a copy of these values, so each starts with a checksum of itself and its key.
+ *
+ * The keys, the checksum, the JSON of `Head` and the lists of entries are stored formats that other releases read.
  */
 import { fromByteString, toByteString, Writer } from '../../../../crdts/encoding/bytes.ts';
 import type { Path } from '../../../../crdts/encoding/path.ts';

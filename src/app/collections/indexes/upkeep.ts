@@ -1,6 +1,7 @@
 /**
  * Runs the index managers of one space, and their background work. It follows the store from tab to tab: only the tab that
- * has the store open keeps indexes, and the others read them from their mirrors.
+ * has the store open keeps indexes, and the others read them from their in-memory copies of the store
+ * (src/browser/follower/mirror.ts).
  *
  * Work is done one step at a time, and the next step waits until the last one is durable. So the disk sets the pace.
  */

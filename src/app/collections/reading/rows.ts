@@ -169,8 +169,9 @@ export class RowReader {
   }
 
   /**
-   * A refused removal brings its elements back, also into a row that its writer has deleted since. The handle of a stock
-   * adds to it without marking the row as edited.
+   * True if the only fields of the schema that have values are sets and stocks. Without `id`, those count as leftovers
+   * although the row has no `~edited`, because two kinds of write do not set that flag. A refused removal brings its
+   * elements back, also into a row that its writer has deleted since. And the handle of a stock adds to it directly.
    */
   #hasOnlyRemains(fields: FieldValues): boolean {
     const filled = this.#columns.filter(([suffix, { type }]) =>

@@ -4,6 +4,8 @@
  *
  * Nearly every new row has no children yet. So children are looked up only for a row that is missing, or that somebody
  * has found missing before.
+ *
+ * A *step* is one change of what the live values show (src/app/live/consistent-view.ts).
  */
 import { endOfName, nameAt, type Path, SYSTEM, TYPE_BYTES } from '../../../../crdts/encoding/path.ts';
 import { ID_SUFFIX, PURGED_SUFFIX, TRASHED_SUFFIX } from '../../../../crdts/rows/row-layout.ts';

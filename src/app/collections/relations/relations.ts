@@ -5,8 +5,8 @@
  * missing row. A stored row with such a reference is an *orphan*, and reads leave it out. A clearing reference to a
  * missing row shows as empty.
  *
- * A row in the trash is missing too (trash.ts). The rows below it are hidden, but they are no orphans: nobody hands them
- * back, and rules still protect them. For rules, only a row without `id` and the rows below it are *erased*.
+ * A row in the trash is missing too (trash.ts). The rows below it are hidden, but they are no orphans: nobody lists
+ * them as unsaved, and rules still protect them. For rules, only a row without `id` and the rows below it are *erased*.
  *
  * Invariant: this depends only on the stored records, and changes none. So replicas agree, nobody has to tell a deleted
  * row from one that has not arrived, and a row that arrives or returns brings its children back.
@@ -55,6 +55,8 @@ export function snapshotOf(records: RelationSource): RelationSource {
   return snapshots.get(records)!;
 }
 
+// These four texts must not change. Leaves store them as the reasons of unsaved work, and members send the first and
+// the last in refusals. Code of this and earlier releases recognises an item by comparing its reason with them.
 export const ORPHAN_REASON = 'What it belongs to was deleted, or was never saved.';
 export const HIDDEN_REASON = 'It was put under something that is deleted, and is hidden until it is moved elsewhere.';
 export const ORPHAN_FILE_REASON = 'What it was attached to was deleted, or was never saved.';

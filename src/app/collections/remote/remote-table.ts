@@ -32,7 +32,7 @@ import {
 } from '../reading/rows.ts';
 import { compareRaw } from '../queries/sorting.ts';
 
-/** The readings of the rows that were read longest ago are forgotten beyond this number. */
+/** The readings (readings.ts) of the rows that were read longest ago are forgotten beyond this number. */
 const READINGS_ROWS_MAX = 10_000;
 
 /** With these, the node's order of keys (UTF-8) can differ from a query's order of ids (UTF-16). */

@@ -69,7 +69,8 @@ function hasLeft(row: ProposedRow, reference: Reference, { after }: SpaceReader)
   const change = changeOf(row, reference);
   if (change === undefined) return false;
   if (parentIdOf(after.records, reference, row.id) !== undefined) return true;
-  // A leaf also repeats its own removals (row-delete.ts). Only a concurrent edit leaves the flag.
+  // The reference is empty. That alone proves no concurrent edit, because a leaf also repeats its own removals
+  // (row-delete.ts). Only a concurrent edit leaves the flag `~edited` after the delete.
   return rivals(change.before, 0).length === 0 && isEdited(after, row);
 }
 
@@ -118,7 +119,11 @@ function restoresRow(batch: ProposedBatch): boolean {
   return restoringBatches.get(batch)!;
 }
 
-/** A removal also takes the values that have lost a conflict. It takes none if the reference was replaced concurrently. */
+/**
+ * True if the batch only removes clearing references whose rows are erased after it. A removal also takes the values
+ * that have lost a conflict, so only the winner among the removed values is tested. It takes none if the reference was
+ * replaced concurrently, and is then allowed.
+ */
 function isCleared(row: ProposedRow, { reader }: ProposedBatch): boolean {
   return row.changes.every(({ path, before, after }) => {
     const reference = clearingAt(row, path);
@@ -174,7 +179,10 @@ function parentsIn({ records }: SpaceReader, { definition, id }: ProposedRow): (
   });
 }
 
-/** A trash does not count. It must not take a row's protection, or refuse the edits that have met the delete. */
+/**
+ * A row in the trash does not count as erased. Otherwise anybody could remove its children (`isCascaded`), and edits of
+ * them that were concurrent with its delete would be refused (`checkParents`).
+ */
 const isErasedAfter = ({ after }: SpaceReader, definition: Definition, id: string): boolean =>
   isErased(snapshotOf(after.records), definition, id);
 

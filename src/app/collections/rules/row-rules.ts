@@ -8,9 +8,9 @@
  *                       yes      no      delete
  *                       no       no      nothing: a removal or a take is allowed, and a value is refused
  *
- * The last line lets any device remove leftovers (leftovers.ts). It refuses an edit that has met a delete, because no
- * function could validate its values, and they would become part of the next row with that id. A second `id` outlives a
- * concurrent delete, which is why writing it needs the right to insert.
+ * The last line lets any device remove leftovers (leftovers.ts). It refuses an edit that was concurrent with a delete,
+ * because no function could validate its values, and they would become part of the next row with that id. A second `id`
+ * outlives a concurrent delete, which is why writing it needs the right to insert.
  *
  * `update` is not asked about a write of `id` that leaves every value as it is. Two users have then inserted the same row, or one
  * of them takes that back.
@@ -285,7 +285,10 @@ class RowChecker {
 
 type AnyRequest = RowUpdate<Fields> & RowRestore<Fields> & RowDelete<Fields>;
 
-/** A sale that has met the delete of its product stays, with its order. It spends only the writer's own share. */
+/**
+ * A take from a stock is allowed although its row was deleted concurrently. A refusal would revert the rest of its
+ * batch too, such as the order for a deleted product. The take spends only the writer's own share.
+ */
 const isTake = ({ path }: Change): boolean => stockRecordAt(path)?.line?.sign === '-';
 
 const isRefusal = (answer: unknown): boolean => answer === false || typeof answer === 'string';

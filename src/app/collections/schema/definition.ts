@@ -10,6 +10,9 @@
  *     ~purged   a flag that stays in place of a purged row until members have removed its children
  *
  * `~edited` sorts after `id`, so an import that is cut into batches never shows it first.
+ *
+ * These field names are stored and replicated, so they must not change. A definition may be passed to another copy of
+ * the package (`isDefinition` in schema.ts), which reads its members by name, also those marked as internal.
  */
 import { Opaque } from '../../../../crdts/handles/opaque.ts';
 import { HearsayError } from '../../../../crdts/errors/error.ts';

@@ -2,8 +2,8 @@
  * Finds the kinds of value that a validator can return. Standard Schema has no way to ask, and JSON Schema has no dates
  * or bigints, so this reads the structure that zod and valibot expose, and otherwise the Standard JSON Schema.
  *
- * Queries are refused by the answer, so it may have too many kinds but never too few. Trying sample values, as the
- * mirror does, would miss the text in a union of a number and an email address.
+ * Queries are refused by the answer, so it may have too many kinds but never too few. Trying sample values, as
+ * src/app/mirror/field-types.ts does, would miss the text in a union of a number and an email address.
  */
 import { conversionOf } from './conversion.ts';
 import type { Validator } from './validator.ts';

@@ -207,7 +207,10 @@ function counterEdits({ target, column, value, issues }: Request): FieldEdit[] {
   return amount === 0 ? [] : [{ field: column.storedName, type: 'counter', op: 'add', value: amount }];
 }
 
-/** A number is no difference, as it is for a counter: one that was read before a sale would add the sold items again. */
+/**
+ * Unlike a counter, a stock does not apply a plain number as the difference from its amount. A number that was read
+ * before a take would add the taken amount again. So an update accepts a number only if it equals the amount.
+ */
 function stockEdits({ target, column, value, mode, issues }: Request): FieldEdit[] {
   const [op] = (['add', 'take'] as const).filter((name) => isChange(value, [name]) && name in value);
   if (mode !== 'insert' && op === undefined) {
@@ -260,7 +263,8 @@ function setEdits({ target, column, value, issues }: Request): FieldEdit[] {
   };
   const removed = remove.flatMap((provided) => {
     const element = unwrapped(provided);
-    // Removing 100 euros must not remove the element that is stored as 100 cents.
+    // With a conversion, the given element is converted before it is compared with the stored ones. Otherwise removing
+    // 100 euros would remove the element that is stored as 100 cents.
     const input = column.conversion === undefined ? element : (inputFor(column, element, undefined, []) ?? element);
     return byOutput.get(keyOf(provided)) ?? byInput.get(keyOf(input)) ?? shownAs(input) ?? [];
   });

@@ -150,7 +150,8 @@ export class ManualOrder {
     const followers = followersOf(neighbours.from(left), left, id).filter(
       (other) => this.#table.current(other)?.position === '',
     );
-    // No position lies between a text and that text with a zero.
+    // No position lies between a text and that text with \0 appended. So this finds the first greater position, and
+    // skips the rows that share the position of `left`.
     return this.#between(left.position, neighbours.next(`${left.position}\0`, '')?.position, [id, ...followers]);
   }
 

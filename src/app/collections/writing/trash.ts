@@ -44,7 +44,10 @@ export const notInTrash = ({ name }: Definition, id: string): HearsayError =>
 export const isInOwnTrash = (table: Table, id: string): boolean =>
   table.canHave(id) && isTrashed(parentsOf(table.hub).records, table.definition, id) && table.exists(id);
 
-/** For a row in the trash: true if members have closed it, so that it counts as purged. */
+/**
+ * For a row in the trash: true if members have *closed* it, because its retention is over. It then counts as purged,
+ * although nothing is erased yet (crdts/rows/closed-mark.ts).
+ */
 const isClosed = (table: Table, id: string): boolean =>
   closuresIn(parentsOf(table.hub).records.entries(table.pathOf(id) + TRASHED_SUFFIX)).length > 0;
 
