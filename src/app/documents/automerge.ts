@@ -21,6 +21,7 @@ import { passagesOf } from './typed-text.ts';
 
 export type { DocumentRefusal };
 
+/** It is stored in the names of the document's fields (crdts/documents/chunk-path.ts), so it must not change. */
 const KIND = 'automerge';
 
 export interface DocumentEvents<T> {
@@ -172,7 +173,10 @@ export class AutomergeDocument<T> extends Opaque {
   }
 }
 
-/** A change that is identical wherever it is made: it has no time, and its actor is derived from its content. */
+/**
+ * A change that is identical wherever it is made: it has no time, and its actor is derived from its content. Devices of
+ * different releases must make the same bytes too, or their concurrent seeds would not merge into one.
+ */
 function seedChange(content: object): Automerge.Change {
   const changeBy = (actor: string): Automerge.Change => {
     const doc = Automerge.change(

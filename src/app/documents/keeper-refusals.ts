@@ -25,22 +25,32 @@ import {
   withheldDots,
 } from './refused-edits.ts';
 
-/** How long the report of a refusal waits for the validation results on later changes. A document that is opened before them is refused again. */
+/**
+ * How long the report of a refusal waits for the validation results on later changes. An app opens the document again
+ * after the report. If the log still had chunks that are about to be refused, the new keeper would stop too.
+ */
 const REFUSAL_REPORT_DELAY_MS = 3_000;
 
-/** Longer: more editors begin with a rewrite. Shorter: a delete at a full quota is more often refused once before it works. */
+/**
+ * For this long after a refusal, a keeper's first write may replace the whole log, to make room in a full quota
+ * (`#mayNeedRoom` in keeper-writer.ts). If it is longer, more keepers do that needlessly. If it is shorter, an edit
+ * that deletes text at a full quota is more often refused once before it works.
+ */
 const RECENT_REFUSAL_MS = 3_600_000;
 
 const NO_RIGHT_CODES: readonly unknown[] = ['NotPermitted', 'OutsideInterests', 'SpaceDeleted'];
 const RIGHT_LOST = 'The right to edit the document was lost.';
 
-/** The name of a part is its actor, which has 8 characters, and its number. */
+/**
+ * A *part* is one event in the log, which holds a chunk or a piece of a long one (crdts/documents/document-log.ts). Its
+ * name is its dot: the actor, which has 8 characters, and the number.
+ */
 export const dotOf = (name: string): [Actor, number] => [name.slice(0, 8) as Actor, Number(name.slice(8))];
 
 /** Not by its class: the store may come from another copy of hearsay, with classes of its own. */
 export const codeOf = (error: unknown): unknown => (error as { code?: unknown }).code;
 
-/** Stores a draft. */
+/** Stores a *draft*: the copy of the document that is listed as unsaved (refused-edits.ts). */
 export type Keep = () => Promise<void>;
 
 export interface Stop {

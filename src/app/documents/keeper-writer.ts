@@ -1,6 +1,10 @@
 /**
  * Writes a document's local changes to its log, compacts the log, and knows whether everything is saved. A part of
  * keeper.ts. A change stays here until it is durable or listed as unsaved.
+ *
+ * In this file, *refused* means that the local store has rejected a write, which is then tried again.
+ * keeper-refusals.ts handles the refusals of members. keeper-deletes.ts explains root markers, detached documents and
+ * the comparison with the log.
  */
 import type { Marker } from '../../../crdts/documents/chunk-path.ts';
 import type { Chunk, DocumentLog } from '../../../crdts/documents/document-log.ts';
@@ -14,7 +18,7 @@ import type { DocumentStore, Library } from './library.ts';
 import { isRetrying } from '../../platform/system/stalled-waits.ts';
 import { contextOf } from './refused-edits.ts';
 
-/** More refused changes than this are merged into one. */
+/** More unwritten changes than this are merged into one. They pile up while the store refuses them. */
 const UNWRITTEN_MAX = 8;
 
 /** The wait before a write is repeated after `Overloaded`. */

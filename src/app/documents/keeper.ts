@@ -13,8 +13,8 @@
  * - After a delete, the next write is the whole document (keeper-deletes.ts).
  *
  * This file follows the log and connects the parts. keeper-reader.ts applies chunks, and keeper-writer.ts writes them.
- * A keeper whose document holds a refused or withheld chunk *stops* writing to the log (keeper-refusals.ts). A chunk
- * that it does not hold has no effect on its own (keeper-chain.ts).
+ * A keeper whose document holds a refused or withheld chunk *stops* writing to the log (keeper-refusals.ts). The
+ * refusal of a chunk that it does not hold must not get its own chunks refused. keeper-chain.ts prevents that.
  *
  * Only local changes and deletes cause writes. Applying a chunk never does, so idle editors cannot keep each other
  * busy.

@@ -39,6 +39,7 @@ export function onceCommitted(store: DocumentStore, then: () => void): void {
     .then(then, () => {});
 }
 
+/** Drafts are stored on the device under this name, and are recognised by it, so it must not change. */
 const draftField = (kind: string): string => `~doc:${kind}:~draft`;
 
 export const isOfDocument = ({ key, fields, type }: StoredRefusal, document: string): boolean =>
@@ -122,6 +123,8 @@ export class WithheldDraft {
   async keep(change: Uint8Array): Promise<void> {
     const [actor, n] = [this.#actor, ++this.#n];
     const entry = { actor, n, time: 0, kind: 'live', body: encodeValue(change), expires: 0 } as const;
+    // This is the stored format of a withheld write (`WITHHELD` in src/core/replica/outcomes/withholding.ts). Despite
+    // its name, `notes.forget` stores the value that it is given.
     const writer = new Writer();
     writer.byte(FINAL);
     writer.byteStringBlob(typed(fieldPrefix(typed(keyPrefix(this.#key), 'map'), draftField(this.#kind)), 'register'));

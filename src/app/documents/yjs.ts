@@ -105,6 +105,7 @@ export class HearsayProvider extends Opaque {
     });
     this.#connection = new Connection(store, (what) => this.#connectionChanged(what));
     try {
+      // The kind 'yjs' is stored in the names of the document's fields (crdts/documents/chunk-path.ts).
       this.#keeper = new Keeper(store, key, 'yjs', this.#library, (error) => this.#emit('error', error), {
         isPaused: true,
       });
