@@ -9,6 +9,9 @@
  * A delete frees nothing until a member has validated it, because a refusal brings the file back. Contents that are *kept*
  * for an undo outlive their key by a day, within a size limit of their own. Those of a moved row share that limit, and stay as long
  * as its copy (src/api/store/space/moved-copies.ts).
+ *
+ * A file is *listed* while the store has its description under its key, and is *outdated* otherwise.
+ * src/core/protocol/files.ts explains descriptions and contents, and blocks.ts explains blocks.
  */
 import { type FileDescription, KEEP_MS } from '../../core/protocol/files.ts';
 import { copiedFilesIn } from '../../api/store/space/moved-copies.ts';
@@ -25,6 +28,7 @@ const RECENT_MS = 10_000;
 /** The total size of the contents that are kept for an undo. The newest stay. */
 const KEPT_BYTES_MAX = 256 * 2 ** 20;
 
+/** Stored in IndexedDB (page-database.ts), where tabs of other releases read it. Add only optional fields. */
 interface Cached {
   readonly name: string;
   readonly key: string;

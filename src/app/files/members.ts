@@ -101,7 +101,10 @@ export class Members {
     }
   }
 
-  /** Like `attempt`, for a request that needs contents. Throws `gone` once the connected members have been asked. */
+  /**
+   * Like `attempt`, for a request that needs contents. If a member answers that it has freed them, the other connected
+   * members are asked once. If none of them succeeds, it throws the error of `gone`.
+   */
   async find(key: string, wait: Wait, work: (ask: AskMember) => Promise<FileAnswer>): Promise<void> {
     let isMissing = false;
     try {

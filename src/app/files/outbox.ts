@@ -12,7 +12,8 @@
  * Cached contents that members have lost get an entry while they are returned (returner.ts). It stays `storing`, so that
  * the tabs of all releases leave it and its blocks alone.
  *
- * This file holds the transactions. uploader.ts decides when to upload.
+ * This file holds the transactions. uploader.ts decides when to upload. src/core/protocol/files.ts explains
+ * descriptions and contents, and blocks.ts explains blocks.
  */
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import { CANCELLED_IDS_MAX, type FileDescription, REPLACES_MAX } from '../../core/protocol/files.ts';
@@ -31,6 +32,7 @@ interface Failure {
   readonly atMs: number;
 }
 
+/** Stored in IndexedDB, where tabs of other releases read it. Its field names and states must not change. */
 export interface Upload {
   readonly name: string;
   readonly key: string;

@@ -166,7 +166,7 @@ export class Restorer implements FileManager {
       if (this.#pendingKeeps.size <= PENDING_KEEPS_MAX) break;
       this.#forget(oldest);
     }
-    // An undo then depends on the members alone.
+    // If the cache fails to keep the contents, an undo depends on the members alone.
     page?.cache.keep(key, description).catch(() => {});
     if (this.#state !== 'idle') return;
     this.#state = 'offline';
@@ -236,7 +236,8 @@ export class Restorer implements FileManager {
   /** A file that cannot be decided now is checked again in the next pass. */
   async #checkAll(): Promise<void> {
     const { store, members, closed } = this;
-    // The cache may have the only copy of the contents.
+    // A page checks nothing until `filesOf` has provided its cache. The cache may have the only copy of the contents,
+    // and a check without it would report the file as lost and delete it.
     if (this.#isChecking || (this.#mayHaveCache && this.page === undefined)) return;
     this.#isChecking = true;
     try {

@@ -1,4 +1,9 @@
-/** Sends a file to a member, which then writes its description. */
+/**
+ * Sends a file to a member, which then writes its description.
+ *
+ * src/core/protocol/files.ts explains descriptions, hash lists and the requests. A *chunk* here is a piece of a file's
+ * contents, and a *block* is a sequence of those (blocks.ts).
+ */
 import { concat } from '../../../crdts/encoding/bytes.ts';
 import { HearsayError, hasCode } from '../../../crdts/errors/error.ts';
 import { pause } from '../../platform/system/abort.ts';
@@ -32,7 +37,7 @@ const REFUSED_WAIT_MS = 30_000;
 export interface Outgoing {
   readonly key: string;
   readonly description: FileDescription;
-  /** See `Succession`. */
+  /** For this and `isLoser`, see `Succession` in src/core/protocol/files.ts. */
   readonly replaces: readonly string[] | undefined;
   readonly isLoser?: boolean | undefined;
   readonly hashes: Uint8Array;
@@ -165,7 +170,10 @@ export interface Shown {
   get(): unknown;
 }
 
-/** Hides `value` until a choice among conflicts has arrived. The chosen file may have been the winner all along. */
+/**
+ * Hides `value` until the member's write of a choice among conflicts (`Files.resolve`) has arrived. The chosen file may
+ * have been the winner all along, and `described` would then resolve before the other files are gone.
+ */
 export const onceChosen = (
   store: SpaceApi,
   value: Shown,

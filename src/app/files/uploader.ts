@@ -56,6 +56,7 @@ export class Uploader {
 
   constructor(parts: UploaderParts) {
     this.#parts = parts;
+    // Tabs of other releases use this channel too. A message has no content, and only asks for a reload.
     this.#channel = new BroadcastChannel(parts.channel);
     this.#channel.onmessage = () => void this.reload().catch(() => {});
     parts.store.on('destroyed', () => {
