@@ -1,6 +1,7 @@
 /**
  * Distributes the steps of a source to the live values. A value with subscribers is given its changed paths and woken.
  * A value without subscribers is unknown to the hub: when it is read, it finds its changes in a log of recent paths.
+ * A *step* is one change of what live values show (source.ts, consistent-view.ts).
  *
  * Invariant: every value knows of a step before any listener runs, so a listener never sees two values disagree.
  */
@@ -47,7 +48,7 @@ export class Hub {
   #log: Path[] = [];
   /** The position of the first path in the log. */
   #start = 0;
-  /** By the paths of a running batch, how many of them are noted. */
+  /** For the array `Source.touched` of a running batch, which grows: how many of its paths are in the log. */
   readonly #notedCounts = new WeakMap<readonly Path[], number>();
 
   constructor(source: Source) {
@@ -97,6 +98,8 @@ export class Hub {
 
   #note(changed: readonly Path[] | null, due?: Set<() => void>): void {
     const paths = this.#relations === undefined ? changed : this.#relations.withDependents(changed);
+    // Null means that any path may have changed. `#start` then moves past every position that a cursor can have, so
+    // that `since` returns null for all of them.
     const dropped = paths === null ? this.#log.length + 1 : this.#log.length - LOG_PATHS;
     if (paths === null || dropped > LOG_PATHS) {
       this.#start += dropped;

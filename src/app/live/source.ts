@@ -9,6 +9,10 @@
  *
  * A write rule runs in the middle of that work, and must see the batches that were joined just before. So inside a rule,
  * reads bypass the view.
+ *
+ * In a follower tab, the store reads from a *mirror*, which applies each of the leader's commits as one *frame*
+ * (src/browser/follower/mirror.ts). The store may be of another release than this file, so the methods of `Observer`
+ * and the members that this file uses on the host are frozen (src/api/store/frozen-names.ts).
  */
 import type { Edit, Engine } from '../../../crdts/engine/engine.ts';
 import { HearsayError } from '../../../crdts/errors/error.ts';
@@ -65,7 +69,8 @@ export function checkedHostOf(store: AppStore): WritingHost {
   return hostOf(store) as WritingHost;
 }
 
-// A source that began only with the first subscription could not undo the part of a catch-up that came before it.
+// Each store gets its source when it opens. A source that began only with the first subscription would have no images
+// of the records that arrived before it, and could show half of a batch.
 provideLive({ attach: sourceOf });
 
 export class Source implements Observer {
@@ -351,7 +356,9 @@ export class Source implements Observer {
       },
       loading: () => {
         this.#isMirrorBusy = true;
-        // A follower decides on its first read which of its writes the mirror lacks. The frame would mislead it.
+        // A follower rebuilds its overlay of pending writes at the first read after a change
+        // (src/browser/follower/overlay.ts). In the middle of a frame, the mirror reports writes as applied whose
+        // records it still lacks. So read before the frame.
         this.#host.entries('');
       },
     });

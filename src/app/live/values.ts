@@ -52,6 +52,8 @@ export function live<T extends Storable<T>>(list: List<Write, T>): Live<readonly
 export function live(store: AppStore<Write>, prefix: string): Live<readonly LiveKey[]>;
 export function live(owner: object, prefix?: string): Live<unknown> {
   const hub = hubOf(owner);
+  // Only a handle has `path`, only a stock `take`, and only a list `moveAfter`. The last character of a handle's path
+  // is its type, such as 'm' for a map (`TYPE_BYTES` in crdts/encoding/path.ts).
   if (!('path' in owner)) {
     if (!('scan' in owner) || typeof prefix !== 'string')
       throw new HearsayError('InvalidOption', 'live() takes a handle such as store.map(key), or a store and a prefix.');

@@ -4,7 +4,8 @@
  * The history therefore asks a *file manager*, src/app/files/restorer.ts, to keep the contents and to bring the file back.
  * `filesOf` starts the manager, and so does the first file change.
  *
- * A step has a file change if `files.put` or `files.delete` reports one, or if any write removes a description.
+ * A step (undo.ts) has a file change if `files.put` or `files.delete` reports one, or if any write removes a
+ * description.
  */
 import { removalOf } from '../../../../crdts/handles/host.ts';
 import { endOfName, keyPrefix, nameAt, type Path, typed, typeOf } from '../../../../crdts/encoding/path.ts';

@@ -15,6 +15,9 @@
  *
  * Two kinds of step are reverted whole or not at all. One has changed the amount of a stock: otherwise an order could
  * stay while its items return to the stock. The other is a cascade that is being redone (`#splitsCascade`).
+ *
+ * undo.ts defines *batch* and *step*, and introduces Ann and Bob. stocks.ts explains the *generations* of a stock and
+ * their flags. crdts/rows/row-layout.ts has a row's fields `~edited` and `~trashed`.
  */
 import type { Clock } from '../../../../crdts/causality/clock.ts';
 import type { Dot } from '../../../../crdts/causality/dot.ts';

@@ -11,6 +11,8 @@
  * A batch is *spare* if only a refusal would make it relevant: its step is on no stack, or it lies between the first
  * and last batch of its step. A leaf keeps spare batches, and forgets them first at a limit. A member forgets them at
  * once, because nobody refuses its writes.
+ *
+ * undo.ts defines *batch* and *step*. trace.ts defines *trace* and *overtake*.
  */
 import type { Dot } from '../../../../crdts/causality/dot.ts';
 import { nameAt, type Path } from '../../../../crdts/encoding/path.ts';

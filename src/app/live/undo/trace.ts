@@ -9,9 +9,12 @@
  * An entry is *own* if a batch of this history has made its dot. It is *foreign* if no batch has made or seen it. So
  * Bob's write of an equal value is foreign, and so is a write of Ann's other tab.
  *
- * A member that reverts a refused write is not another writer. Its *compensating writes* are of two kinds, and either may come
- * alone: a tombstone with the timestamp 0, and a *compensating value* of the earlier value under a dot of its own. A compensating value keeps
- * the timestamp of its original, by which a trace recognises it (decision 26).
+ * A member that reverts a refused write is not another writer. Its *compensating writes* are of two kinds, and either
+ * may come alone: a tombstone with the timestamp 0, and a *compensating value*, which is the earlier value under a new
+ * dot. That keeps the timestamp of its original, by which a trace recognises it
+ * (docs/internals/decisions/0026-write-rules.md).
+ *
+ * undo.ts defines *batch* and *step*, and introduces Ann and Bob.
  */
 import type { Clock } from '../../../../crdts/causality/clock.ts';
 import type { Actor, Dot } from '../../../../crdts/causality/dot.ts';

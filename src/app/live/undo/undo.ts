@@ -142,6 +142,7 @@ export class UndoHistory extends Opaque {
     const whileOpen = (work: () => void): void => (this.#host.isClosed ? this.close() : reportErrors(work));
     this.#stops = [
       this.#source.onWrite((before, write) => whileOpen(() => this.#onWrite(before, write))),
+      // This is a step of the view (consistent-view.ts), which is unrelated to the steps of the history.
       this.#source.onStep((paths) => whileOpen(() => this.#onChange(paths))),
       onRights(this.#source.store, ({ write }) => this.#keepWritable(write.map(keysPrefix))),
       this.#files.follow((change) =>
