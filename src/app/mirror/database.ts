@@ -20,9 +20,9 @@ const STATEMENT_MS_MAX = 3_600_000;
 export const LOCK_MS = 10_000;
 
 /**
- * These apply to one transaction, so that they also work through a pooler. The first timeout frees the locks of a paused
- * mirror. Every statement of a batch should use the primary key, but the
- * planner has no statistics for a table that is being loaded, and would scan it once per batch.
+ * These apply to one transaction, so that they also work through a pooler. The first timeout frees the locks of a
+ * paused mirror. Sequential scans, hash joins and merge joins are off, so that every statement of a batch uses the
+ * primary key. The planner has no statistics for a table that is being loaded, and would scan it once per batch.
  */
 const BEGIN = [
   'BEGIN ISOLATION LEVEL READ COMMITTED',

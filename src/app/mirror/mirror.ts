@@ -1,9 +1,10 @@
 /**
  * Runs a mirror: reads the position from Postgres, follows the feed from there, and starts over after an outage.
  *
- * A standby does not wait inside the feed, because the position that it has read would be old by the time it gets the feed.
- * It asks once a second, each time with the current position. One batch is planned while the one before is written, so at
- * most two are in memory.
+ * Only one process at a time has the feed, and any other is a *standby*. A standby does not wait inside the feed,
+ * because the position that it has read would be old by the time it gets the feed. It asks once a second, each time
+ * with the current position. One batch is planned while the one before is written, so at most two are in memory.
+ * plan.ts explains *resets* and *generations*.
  */
 import { hasCode, HearsayError } from '../../../crdts/errors/error.ts';
 import { backoffMs } from '../../core/cluster/backoff.ts';
@@ -50,6 +51,10 @@ class Mirror {
   readonly #options: MirrorOptions;
   readonly #settings: Settings;
   readonly #collections: Collections;
+  /**
+   * Describes the collections and the feed's scope. It is stored in `mirror_state`. If the stored one differs, all data
+   * is copied again, so a change of its format reloads every existing mirror.
+   */
   readonly #signature: string;
   readonly #log: Logger;
   readonly #limits: MirrorLimits;
@@ -93,6 +98,7 @@ class Mirror {
     }
   }
 
+  /** Whether the error may be transient, so that `run` connects again instead of throwing it. */
   #mayPass(error: unknown): boolean {
     // The writer ends the connection with `FeedInUse`. The next one reads what the other process has written.
     if (hasCode(error, ['FeedInUse'])) return true;

@@ -1,6 +1,9 @@
 /**
  * Writes each plan and its position in one transaction, and checks that nobody else has replaced what it wrote. If Postgres
  * refuses a row, the transaction runs again, carefully (row-writer.ts). Calls run one after another.
+ *
+ * plan.ts explains *generations* and *sweeps*, collisions.ts *parked* rows, state.ts the *revision*, and catalog.ts
+ * *labels*.
  */
 import { hasCode } from '../../../crdts/errors/error.ts';
 import type { Logger } from '../../runtime/node/logger.ts';
@@ -71,7 +74,8 @@ export class Writer {
           return this.#commit(plan, true, mustUnpark);
         });
       } catch (error) {
-        // The feed has started over with the new options. It would refuse the stored position once they are reverted.
+        // The user may resolve the conflict by reverting the options. The feed has already started over with the new
+        // ones, and would then refuse the stored position. So the next run must start without one.
         if (hasCode(error, ['MirrorConflict']))
           await forgetPosition(this.#database, this.#settings, this.#known.revision);
         throw error;
