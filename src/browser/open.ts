@@ -59,7 +59,8 @@ export async function openOn(page: Platform, options: OpenOptions): Promise<Stor
   const { storage } = config;
   const platform = config.journal ? { ...page, makeRole: (await import('./store/journal.ts')).roleWithJournal } : page;
   const user = config.user ?? config.token?.claims.user;
-  // JSON omits a function.
+  // This tab's connection options, in the form that tabs of all releases exchange (connection-options.ts). JSON omits a
+  // token function, so `renews` says that there is one.
   const own = JSON.stringify({ token, renews: fetchToken && true, user, join: join?.length === 0 ? undefined : join });
   // Another tab may have passed other connection options or chosen other prefixes in the meantime.
   const current = (connectionOptions = own, isOpen = false): Promise<Configured> => {
@@ -101,7 +102,8 @@ export async function openOn(page: Platform, options: OpenOptions): Promise<Stor
           () => config.appVersion,
           signIn,
         );
-        // The app reaches these only if the browser does not keep the store.
+        // The app reaches these spaces only if it has passed `storage`. Otherwise the tabs share the store in
+        // IndexedDB, and the app gets the `PageSpaces` below.
         let inMemory: LeafSpaces | undefined;
         const load = async (): Promise<LoadedSpaces> => {
           const { spacesInMemory } = await import('./spaces/spaces.ts');

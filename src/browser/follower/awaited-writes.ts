@@ -5,7 +5,8 @@
  *     waiting ──the leader answers──────────────────────▶ answered
  *        └──────the signal of a write with `w` aborts───▶ aborted
  *
- * Only the leader has connections, so a `Write` awaits its quorum by a call to the leader (pending-calls.ts).
+ * Only the leader has connections, so a `Write` awaits its quorum by a call to the leader (pending-calls.ts). That
+ * quorum also covers the `earlier` events that the write *relies on* (relied-on.ts).
  *
  * Invariant: each `Write` settles once. An abort does not withdraw the write, which stays pending in following.ts.
  */

@@ -4,6 +4,9 @@
  * the mirror reads that frame from the database, so the loss costs just one read.
  *
  * Invariant: the mirror shows the complete state of the store after some durable commit.
+ *
+ * The mirror is a follower's `context.observed`, which released bundles read. So the names of the members of
+ * `Observed`, and `TrackingStore.changing`, are frozen (src/api/store/frozen-names.ts).
  */
 import type { Clock } from '../../../crdts/causality/clock.ts';
 import { decodeStoredRecord, Engine } from '../../../crdts/engine/engine.ts';
@@ -36,7 +39,10 @@ import { pathsOf } from '../../core/replica/leaves/holding.ts';
 
 /** Beyond this many, changed paths are not tracked individually, and watches recheck everything. */
 const CHANGED_MAX = 10_000;
-/** Beyond this many, changed keys are folded into the blocks in memory. Deleted keys would otherwise add up forever. */
+/**
+ * Beyond this many, changed keys are folded into the compressed blocks in memory (loaded-store.ts). Deleted keys would
+ * otherwise add up forever.
+ */
 const UNFOLDED_MAX = 20_000;
 
 export class Mirror {
@@ -72,6 +78,7 @@ export class Mirror {
     return this.#log.next - 1;
   }
 
+  /** The progress mark of each tab, as of the last frame (src/browser/forwarded-writes/applier.ts). */
   get marks(): Marks {
     return this.#log.marks;
   }

@@ -2,7 +2,7 @@
  * What has become of one tab's unanswered forwarded writes. A result is stored in the commit of its write, so every
  * later leader gives the same answer, and the tab's mirror has a write's dots as soon as it has its effect.
  *
- * A write that the tab's progress mark covers has one of three results:
+ * A write that the tab's progress mark (applier.ts) covers has one of three results:
  *
  *     applied    with these dots
  *     rejected   with this error; a write that was skipped as `Overloaded` leaves no result
@@ -21,10 +21,16 @@ import { batchNumberOf, editIndexOf } from '../../api/store/space/provisional.ts
 import type { Write } from '../../runtime/node/write.ts';
 import type { DotRanges, Earlier, SerializedError } from '../tabs/tabs.ts';
 
-/** Followed by the tab's name, a space and the write's number. The value is a `ForwardedWriteResult` as JSON. */
+/**
+ * Followed by the tab's name, a space and the write's number. The value is a `ForwardedWriteResult` as JSON. Tabs of
+ * other releases read it, so the key and the names of the fields must not change.
+ */
 const RESULTS: Key = 'h\0\0b';
 
-/** `total` is that of the chain afterwards: of its additions, or of its subtractions if the amount is negative. */
+/**
+ * One addition to a counter. `total` is that of its chain (crdts/types/counter.ts) afterwards: of the chain's
+ * additions, or of its subtractions if the amount is negative.
+ */
 export type Addition = readonly [path: Path, dot: Dot, amount: number, total: number];
 
 /**
@@ -81,6 +87,7 @@ export class ForwardedWriteResults {
     return this.#results.get(number) ?? (this.areKnownSince(number) ? { number, error: SKIPPED } : { number });
   }
 
+  /** Whether no forwarded write from `number` up to the mark has an unknown result. */
   areKnownSince(number: number): boolean {
     const mark = this.#mark();
     return mark < number || (this.#lastUnknown < number && this.#results.has(mark));
@@ -166,7 +173,7 @@ export function toRanges(dots: readonly Dot[] | Clock): DotRanges {
   return ranges;
 }
 
-/** Returns the events that these writes rely on, or undefined if they have skipped nothing. */
+/** Returns the events that these writes rely on (relied-on.ts), or undefined if they have skipped nothing. */
 export function earlierOf(writes: readonly Write[]): Earlier | undefined {
   const all = writes.flatMap(({ reliance }) => reliance ?? []);
   if (all.length === 0) return undefined;

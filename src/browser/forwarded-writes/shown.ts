@@ -10,6 +10,9 @@
  * A member that refuses somebody's write writes the old value again, with a new dot
  * (src/core/replica/rules/compensation/values.ts). That is no newer value, so the write replaces it if the tab had
  * shown the original.
+ *
+ * A counter has one dot for each *chain* of additions, and a reset lists the totals of the chains that it has seen
+ * (crdts/types/counter.ts). All tabs add to the leader's chain, so a tab may have shown only a part of it.
  */
 import type { Clock } from '../../../crdts/causality/clock.ts';
 import { isDotName } from '../../../crdts/records/deleted-names.ts';
@@ -70,9 +73,9 @@ function shownIn(records: Records): Shown {
 export interface Made {
   readonly dots: Clock;
   readonly additions: readonly Addition[];
-  /** By all forwarded writes so far. */
+  /** What the resets of all forwarded writes so far have cancelled. */
   readonly cancelled: Cancelled;
-  /** By all tabs, under this leader. */
+  /** Which dots the latest overwrites of all tabs have replaced, under this leader. */
   readonly overwrites: Overwrites | undefined;
 }
 
@@ -141,6 +144,7 @@ export class ShownValues {
     );
   }
 
+  /** Returns an edit that replaces only the entries that the tab had shown, and keeps the others. */
   confine(edit: Edit): Edit {
     if (!replacesAll(edit)) return edit;
     const { path } = edit;
@@ -202,7 +206,10 @@ export class ShownValues {
     return this.#device.has(actor);
   }
 
-  /** A tombstone has the timestamp of its value (crdts/records/deleted-names.ts). A reset also lists the chains of other actors. */
+  /**
+   * Whether this tab had shown all that the tombstone has removed. The tombstone's `expires` is the timestamp of that
+   * value (crdts/records/deleted-names.ts). A reset also lists the chains of other actors.
+   */
   #removesShown(path: Path, { expires, body }: Entry): boolean {
     const isShown = ({ actor, begin, plus, minus }: Chain): boolean =>
       (this.#chains.get(path) ?? []).some(

@@ -111,7 +111,9 @@ export async function openTerm(parts: TermParts): Promise<Term> {
   const { config, tab, leader, options, signIn, following } = parts;
   const { name, parent, durability, interests } = config;
   const made: { own?: OwnWrites; leading?: Leading } = {};
-  // Hidden followers of an earlier leader stay silent. A tab that has never followed has met no such leader.
+  // The conversion of the store locks out older tabs (older-tabs.ts). If the browser cannot tell whether there are any,
+  // it waits while any follower may exist. Hidden followers of an earlier leader stay silent, so a tab that has been a
+  // follower itself, and therefore has a `storeId`, must assume that there are some.
   const mayHaveFollowers = (): boolean => parts.storeId !== undefined || made.leading?.hasFollowers === true;
   let lose = (_: HearsayError): void => {};
   const taken = new Promise<never>((_, reject) => (lose = reject));

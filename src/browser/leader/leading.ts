@@ -1,6 +1,10 @@
 /**
  * The leader tab. It has the store open, reports its status and commits to the other tabs, and answers their requests.
  * Their writes are applied by forwarded-writes/applier.ts.
+ *
+ * Tabs of other releases send these requests. So the messages (tabs.ts), and the names and arguments of the methods in
+ * `#answers` and `answersOf`, must not change. A *frame* is one commit, and *marks* are named numbers that are stored
+ * with each frame (rolling-log.ts). Each tab has a progress mark (applier.ts).
  */
 import type { HearsayError } from '../../../crdts/errors/error.ts';
 import { soon } from '../../platform/system/timers.ts';
@@ -34,7 +38,10 @@ import {
 import { leavePartingTime, takePartingTime } from '../status/parting-time.ts';
 import { unlessStalled } from '../../platform/storage/stall.ts';
 
-/** The mark that holds when a member was last connected. Marks whose names start with a space belong to no tab. */
+/**
+ * The stored name of the mark that has the wall clock time at which a member was last connected. Marks whose names
+ * start with a space belong to no tab.
+ */
 const LAST_CONNECTED = ' met';
 /** Interval at which the leader looks for writes left by closed tabs. */
 const RECOVER_MS = 5_000;
@@ -417,7 +424,7 @@ function answersOf(
     sharesUsed: host.stocks.done.bind(host.stocks),
     reserve: host.stocks.reserve.bind(host.stocks),
     release: host.stocks.release.bind(host.stocks),
-    // For followers of earlier releases.
+    // Only followers of earlier releases call `copies`.
     copies: store.copies.bind(store),
     join: store.join.bind(store),
     setPaused: (isPaused: boolean) => setPaused(store, isPaused),

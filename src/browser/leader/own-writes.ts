@@ -46,7 +46,10 @@ export class OwnWrites implements WritingHost {
   readonly #host: WritingHost;
   readonly #writeOptions: ResolvedWriteOptions;
   readonly #nextNumber: () => number;
-  /** The tab's. The host has another context. */
+  /**
+   * What the tab's handles have skipped (relied-on.ts). The host has another context with its own `Skipped`, so this
+   * class passes the prefixes on as `reliesOn`.
+   */
   readonly #skipped: Skipped;
   /** Oldest first. */
   #kept: Kept[] = [];

@@ -1,6 +1,10 @@
 /**
  * A named space as the list of spaces sees it, in the store's leader. While it is loaded, this tab's copy stands for
  * election. So no tab commits a write to a space whose entry in the list says that everything is saved.
+ *
+ * The list is in src/api/store/device/device-spaces.ts. It has a *tally* of each space: the counts of its unsent,
+ * withheld and refused work (tally.ts). space-election.ts explains the election. `home` is the store that the space
+ * belongs to.
  */
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { DeviceHome } from '../../api/store/device/connected-space.ts';

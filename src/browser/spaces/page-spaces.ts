@@ -32,6 +32,7 @@ import { flushUnlessStalled } from '../storage/stalled-flush.ts';
 import type { SpaceWork, TabWork } from '../status/tab-work.ts';
 import { StallLimit } from '../storage/stall-limit.ts';
 
+/** The leader may be of another release, so the names, arguments and answers of these methods must not change. */
 type Method = 'open' | 'keep' | 'list' | 'keepUpToDate' | 'drop' | 'saved';
 
 /** A space's `StorageClosed` must reach the caller. Thrown, it would mean that the store has moved to another tab. */
@@ -57,7 +58,7 @@ export class PageSpaces implements SpacesOfTab {
   readonly #work: TabWork;
   readonly #uses = new Set<Use>();
   readonly #leaders = new WeakMap<SpacesHome, { leader: SpacesLeader; started: Promise<void> }>();
-  /** Carries the leader's roll call. */
+  /** Carries the leader's roll call (spaces-leader.ts). Tabs of other releases use the same channel name. */
   readonly #channel: BroadcastChannel;
   /** The copies that the app has had. */
   readonly #seen = new WeakSet<TabCopy>();

@@ -5,6 +5,10 @@
  * A tab may disappear without notice. So the leader calls the roll while any space is open, and releases the spaces of a
  * tab that stays silent. Browsers delay the timers of a hidden tab, but not its messages. A tab that was only stalled
  * answers later, and opens its spaces again.
+ *
+ * The list has a *tally* of each space: the counts of its work that is on no member (tally.ts). A *mark* here is a
+ * written mark, which says that the tally may be too low (written-mark.ts). An *outbox* has a space's files that wait
+ * for upload (uploads.ts). tab-work.ts defines *busy*. `home` is the store itself, with its default space.
  */
 import { hasCode } from '../../../crdts/errors/error.ts';
 import type { DeviceHome } from '../../api/store/device/connected-space.ts';
@@ -189,6 +193,8 @@ export class SpacesLeader {
   }
 
   // ---------------------------------------------------------------- the tabs' calls
+
+  // Tabs of other releases call these methods by name (`Method` in page-spaces.ts), so they must not be renamed.
 
   /** Resolves when the space is loaded. It stays loaded until the tab calls `keep` without it, or is gone. */
   async open(tab: string, space: string): Promise<void> {

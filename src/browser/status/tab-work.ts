@@ -1,6 +1,6 @@
 /**
  * Tells all tabs of a store about work that the leader cannot count, because it is only in one tab's memory: unwritten
- * work (space/unwritten.ts), and writes on their way to the leader. A space with such work is *busy*.
+ * work (src/api/store/space/unwritten.ts), and writes on their way to the leader. A space with such work is *busy*.
  *
  * A tab reports when it gets unwritten work, when it is asked, and when what it has reported is durable. An ordinary write
  * causes no report, because the write itself reaches the leader as soon. Tabs of 0.2.0 take no part.
@@ -31,6 +31,10 @@ export interface SpaceWork {
   limit(wait: Promise<void>): Promise<void>;
 }
 
+/**
+ * Tabs of different releases exchange these, so the names of the fields must not change. Each tab also holds a Web Lock
+ * whose name has its last report (work-lock.ts).
+ */
 interface Report {
   readonly tab: string;
   /** Null if the tab has closed the store. */

@@ -1,6 +1,7 @@
 /**
- * Removes what a browser keeps of a store and of each of its spaces: its database, the databases of its files (files/page-database.ts) and of
- * its agreed rows (agreement.ts), and its entries in `localStorage`.
+ * Removes what a browser keeps of a store and of each of its spaces: its database, the databases of its files
+ * (src/app/files/page-database.ts) and of its agreed rows (src/browser/store/agreement.ts), and its entries in
+ * `localStorage`. Any release may have stored these, so their names must not change.
  */
 import { answered, denied } from '../../platform/storage/indexeddb/indexeddb-frames.ts';
 import {
@@ -167,6 +168,7 @@ export async function guardViews(name: string, agreement: AgreementFeature): Pro
 /** Throws `StorageFailed`. */
 async function erase(name: string): Promise<void> {
   try {
+    // The last prefix repeats `prefixOf` in rescue.ts.
     const own = (key: string): boolean =>
       [placeOf, writtenKeyOf, partingKeyOf, ownerKeyOf].some((keyOf) => key === keyOf(name)) ||
       key.startsWith(`hearsay: ${name} (unsaved) `);

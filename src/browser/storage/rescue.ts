@@ -30,6 +30,7 @@ export interface Rescued {
   readonly remove: () => void;
 }
 
+/** The JSON of one copy. A later release may read it, so this format and the keys of the copies must not change. */
 type SavedWrites = [[storeId: StoreId, tab: string], ...ForwardedWrite[]];
 
 export interface RescueParts {
@@ -47,6 +48,7 @@ const EVENTS = ['beforeunload', 'visibilitychange', 'freeze', 'pagehide', 'pages
 /** In characters: the usual quota of `localStorage`. It also bounds the time that a copy takes. */
 const SAVED_LENGTH_MAX = 5 * 2 ** 20;
 
+/** erase.ts repeats this prefix. */
 const prefixOf = (name: string): string => `hearsay: ${name} (unsaved) `;
 
 export class Rescue {

@@ -6,6 +6,10 @@
  *     leader → all         opening the store · status · durable log frames · answers · resigning
  *
  * There are two channels, so that followers do not receive the messages meant for the leader.
+ *
+ * Tabs of different releases share a store, so these messages are a protocol: the names of the channels, the types and
+ * the fields must not change. A *frame* is one commit (rolling-log.ts). *Blocks* are a newer format of the database,
+ * which some releases cannot read (older-tabs.ts).
  */
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { Actor, Dot } from '../../../crdts/causality/dot.ts';
@@ -62,7 +66,7 @@ export type DotRanges = readonly (readonly [actor: Actor, from: number, to: numb
 export interface Shown {
   readonly runs: DotRanges;
   readonly chains: readonly (readonly [counter: Path, readonly Chain[]])[];
-  /** The timestamps of the values in the other records. Earlier releases omit them. */
+  /** The timestamps of the live values in each record, including counters. Earlier releases omit them. */
   readonly times?: readonly (readonly [Path, readonly number[]])[];
   /** For the removal of a prefix: its first records. They describe the forwarded write if it is withheld. */
   readonly paths?: readonly Path[];
