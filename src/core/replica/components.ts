@@ -227,7 +227,7 @@ export class Components extends Inputs {
       },
       file: this.options.store,
     },
-    // One scrub serves all spaces of a member.
+    // The time of the first scrub (guard.ts). One scrub serves all named spaces of a member, so they start none.
     this.#spaceRules && this.options.role === 'member' ? Number.POSITIVE_INFINITY : this.now.monoMs,
   );
   readonly roleHooks: RoleHooks = this.options.makeRole({

@@ -18,6 +18,9 @@
  * - `durable(n)` means that batch n and all earlier batches are on disk. The replica holds back messages until their
  *   data is durable, so effects may be carried out immediately.
  * - After a failed commit, the replica is discarded and a new one is created from the reopened store.
+ *
+ * The fields of `ReplicaStatus`, `MemberReport` and `SyncProgress` are part of the public `status()`, so they must not
+ * be renamed.
  */
 import type {
   Effect,
@@ -404,7 +407,9 @@ export interface ReplicaAdmin {
   announce(addresses: readonly string[], now: Now): void;
   /** Writes this node's record now, instead of with its first write. */
   register(now: Now): void;
-  /** Stops waiting for other members: this node founds the cluster, or an operator declares it the only survivor. */
+  /**
+   * Stops waiting for other members: this node bootstraps the cluster, or an operator declares it the only survivor.
+   */
   standAlone(now: Now): void;
   /**
    * Starts leaving the cluster. The effect `left` follows once other members have all its data and know that it left.

@@ -4,6 +4,9 @@
  *     bytes → decoded → parts are reassembled → the sequence number is checked → the handler for its type
  *
  * An error in any of these steps closes the link, and affects nothing else.
+ *
+ * The types and fields of the messages are those of the protocol (src/core/protocol/messages.ts,
+ * docs/internals/PROTOCOL.md). parking.ts explains *parked* links.
  */
 import { Clock } from '../../../crdts/causality/clock.ts';
 import { HearsayError } from '../../../crdts/errors/error.ts';
@@ -64,6 +67,7 @@ function takeWhole(parts: Components, peer: Peer, { number, message, isCompresse
   // A few bytes from a leaf must not cause the work of a whole frame.
   if (isCompressed) checkIsMember(link);
   parts.links.parking?.beforeMessage(link, message, now.monoMs);
+  // `told` has the dots that the peer advertises. Several types carry it, and the type `told` only advertises.
   if ('told' in message) sender.advertised(parts.comparing.addAdvertised(link, message.told), now.monoMs);
   handle(parts, peer, message, number, now);
 }

@@ -3,7 +3,8 @@
  *
  *     a record changes → contents.ts, index-sets.ts, the journal, the membership table, links.ts, the change feed
  *     a dot is learned → links.ts: each link's view of the peer's clock
- *     a link advances  → met → compared → ready → caught up → closed
+ *     a link advances  → accepted → compared → ready → closed; it is caught up whenever this replica has all of the
+ *                        peer's events, which may be before it is ready
  *     records arrive   → forwarding, and the timestamps of later writes
  */
 import { type Clock, dotCountOf } from '../../../crdts/causality/clock.ts';

@@ -29,9 +29,10 @@ import type { Link } from '../../sync/link.ts';
 import type { Peer } from '../links/peer.ts';
 import { kindPrefix } from '../../../../crdts/engine/key-layout.ts';
 
+/** The code and the reason of a `bye`. The code is sent to peers, so it must not change. */
 export const RECOVERING = ['Recovering', 'This replica lost events and is resyncing.'] as const;
 
-/** A resting link is checked this many times less often. */
+/** A resting link (heartbeats.ts) is checked this many times less often. */
 const RESTING_CHECKS = 20;
 
 export interface ContentsParts {
@@ -96,12 +97,16 @@ export class Contents {
 
   // ---------------------------------------------------------------- the running sum
 
+  /** The key of the stored fingerprint. Other code reads it as `FINGERPRINT_KEY` (key-layout.ts). */
   get #key(): Key {
     const { shard } = this.#core.engine;
     return kindPrefix('k', shard);
   }
 
-  /** Key of the fingerprint's deficit, which is stored until a corrupt value is repaired. */
+  /**
+   * The key of the *deficit*: the running sum minus the sum over the records, when a corrupt value was found. It is
+   * stored until that value is repaired (record-repair.ts). Other code reads it as `DEFICIT_KEY`.
+   */
   get #deficitKey(): Key {
     return `${this.#key}o`;
   }

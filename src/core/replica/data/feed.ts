@@ -333,6 +333,7 @@ export class Feed {
 
 const bytesOf = ({ entries }: StateItem): number => entries.reduce((sum, { body }) => sum + body.length, 0);
 
+/** Apps store encoded positions inside cursors (src/api/store/space/cursor.ts), so this format must stay readable. */
 const POSITION_FORMAT = 1;
 
 export function encodePosition(position: Clock): Uint8Array {

@@ -93,7 +93,7 @@ const replacesDeadline = (host: Host<unknown>, { key, fields = [], keyExpiresMs 
   keyExpiresMs === undefined &&
   (deadlineOf((path) => host.entries(path), keyPrefix(key))?.atMs ?? 0) > host.nowMs();
 
-/** Removes what is left of an expired key that the item gives a new deadline. That would bring it back. */
+/** Removes the values of an expired key if the item gives it a new deadline, which would make them show again. */
 function removeExpired(host: Host<unknown>, { key, fields, keyExpiresMs }: ExportedItem): void {
   if (keyExpiresMs !== undefined || fields?.[0] === DEADLINE_FIELD)
     new DeadlineHost(host, keyPrefix(key)).removeExpired();

@@ -63,7 +63,7 @@ export class Removals {
   readonly #parts: RemovalParts;
   readonly #progress = new Map<RemovalId, Progress>();
   readonly #room = new FairShare(REMOVALS_MAX);
-  /** The claims of the removals that began in this run. */
+  /** Each removal that began in this run has a claim on its user's part of `REMOVALS_MAX` (fair-share.ts). */
   readonly #claims = new Map<RemovalId, Claim>();
   /** One claim for the removals of earlier runs. A pending removal does not name its user. */
   readonly #resumed = this.#room.claim(OWNER_USER);

@@ -89,6 +89,7 @@ export class KeyExpiry {
     return true;
   }
 
+  /** Whether the key must stay for now, because a device may still return a later deadline after a restore. */
   #isHeld(flag: Path): boolean {
     const { core, mayBeOutdated } = this.#parts;
     return core.engine.read(flag).entries.some(({ kind, time }) => kind === 'live' && mayBeOutdated(wallMsOf(time)));

@@ -48,8 +48,10 @@ const SLICE_RECORDS = 500;
 /** The next slice waits while more than this many batches are not durable. */
 const BATCHES_AHEAD = 2;
 
+/** The stored key of `evictionNumberIn`. */
 const EVICTION_NUMBER: Key = 'h\0\0E';
 
+/** The code and the reason of a `bye`. Peers of all releases act on the code, so it must not change. */
 const CHANGED = ['PrefixesChanged', 'This leaf changed its prefixes.'] as const;
 
 export interface HoldingParts {
@@ -357,6 +359,7 @@ export class Holding {
 
 const keyIn = ({ shard }: Engine): Key => kindPrefix('h', shard);
 
+/** The stored form. Other releases read it, so the positions must not change. Earlier ones omit `asked`. */
 type Saved = [wanted?: Prefixes, leaving?: Prefixes, isLeaving?: boolean, asked?: Prefixes];
 
 function savedIn(engine: Engine): Saved {

@@ -61,6 +61,7 @@ export class OwnWriterId {
   /** Asks for the writer id that this leaf returned on this link. On a new link, the member offers it unasked. */
   ask(link: Link): void {
     const { engine, identity } = this.#core;
+    // In the protocol, a `seat` with an empty actor is a request for a writer id.
     if (link.isReady && engine.actor === null && this.#offered === null && identity.isKnown)
       this.#send(link, { node: identity.node, actor: '' as Actor });
   }

@@ -91,8 +91,8 @@ export class WriterIds {
     // Its node may have begun another run, elsewhere.
     if (runs.at(-1)?.actor !== writerId.actor) return;
     if (offered !== null) return this.#keep(offered);
-    // The next leaf with this id would continue only the newest run, and no leaf would complete rounds for the earlier
-    // ones.
+    // `isFree` releases the id for other leaves. That needs a node with only one run: the next leaf would continue only
+    // the newest run, and no leaf would complete rounds for the earlier ones.
     if (message.isFree && runs.length > 1) return;
     // ⚑ whole-seat
     if (link.peer.ahead.isEmpty) this.#keep({ ...writerId, kind: message.isFree ? kindOf(link) : null });
