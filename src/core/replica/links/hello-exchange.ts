@@ -17,6 +17,9 @@
  *
  * The side that closes a link gives the reason in its `bye`. Unlike other messages, a `bye` does not wait for the disk,
  * because it says nothing about data.
+ *
+ * The fields of `hello` and the close codes are transmitted, so they must not be renamed. Peers of every release act on
+ * some codes, such as `CloneSeen` and `Removed`.
  */
 import { type Effect, hex, type Role, unhex } from '../../protocol/terms.ts';
 import { Reader, refuseUnless, toByteString, Writer } from '../../../../crdts/encoding/bytes.ts';
@@ -84,7 +87,7 @@ export interface HelloExchangeParts {
   readonly appliesRules: (link: Link) => boolean;
   /** Whether this node is a member that takes uploads on this link. */
   readonly offersUploads: (link: Link) => boolean;
-  /** Whether this node is a leaf that can return its confirmed state. */
+  /** Whether this node is a leaf that can return its confirmed state in a recovery window (returns.ts). */
   readonly returns: () => boolean;
   readonly effect: (effect: Effect) => void;
   /** Called when the peer is identified and the link is accepted. */
@@ -122,7 +125,8 @@ export class HelloExchange {
     const { cluster, comparing, name, nonce, reach } = this.#parts;
     const introduction = identity.introduce(!this.#dialled.has(link) && cluster.isAlone && !identity.isJoining);
     this.#introductions.set(link, introduction);
-    // Without a key, a new member holds a hello until it has a cluster, and allows no further message meanwhile (bootstrap.ts).
+    // A leaf offers only on a link with credentials. Without a cluster key, the peer may be a new member that holds the
+    // leaf's hello until it has a cluster, and allows no further message meanwhile (bootstrap.ts).
     const isOffering = role === 'leaf' && link.proven !== null;
     const hello: Hello = {
       type: 'hello',
@@ -168,7 +172,10 @@ export class HelloExchange {
     if (isOffering) comparing.offer(link);
   }
 
-  /** A space has few holders, and its channels have no heartbeats. */
+  /**
+   * Whether this node may *rest* on links to members, which means sending fewer heartbeats (heartbeats.ts). A named
+   * space does not need that: it has few holders, and its channels have no heartbeats.
+   */
   get #restsWithMembers(): boolean {
     return this.#core.role === 'member' && !this.#core.space;
   }

@@ -18,7 +18,7 @@ import type { Peer } from './peer.ts';
 /** With more active links to leaves than this, they share one timer and are not visited after each other's messages. */
 const SHARED_TIMER_LINKS = 16;
 
-/** The time that each awake link in a crowd adds to the limit of silence of the others. */
+/** While links share the timer, each awake link adds this to the time for which a peer may be silent (`graceMs`). */
 const GRACE_MS_A_LINK = 10;
 
 export class Links {
@@ -172,7 +172,10 @@ export class Links {
     }
   }
 
-  /** On a quiet link, a member owes the dots that enter the cluster here: its own, and those that a leaf is sending it. */
+  /**
+   * On a quiet link, a member owes the dots that enter the cluster here: its own, and those that a leaf is sending it.
+   * Returns the clock to which they must be added, or null (quiet-links.ts).
+   */
   #owedOn(link: Link): Clock | null {
     if (link.owed === null || this.source?.info?.role === 'member') return null;
     link.rouse();

@@ -35,7 +35,7 @@ import { isBelow } from '../../sync/tombstones/watermarks.ts';
 import type { Peer } from './peer.ts';
 import { DEVICE_NAMES } from '../../cluster/device-names.ts';
 
-/** The prefix of what change feeds store (src/core/feed/marks.ts). */
+/** The prefix of what change feeds store (src/core/feed/marks.ts). It is part of stored paths, and must not change. */
 export const FEED_RECORDS: Path = `${SYSTEM}c`;
 
 /** Intervals in the log, at about 100 bytes each. Above it, the links that were parked first are refreshed. */
@@ -208,7 +208,9 @@ export class Parking implements ParkingHooks {
   /** Call before handling a message. Wakes the link unless the message can be handled with an old clock. */
   beforeMessage(link: Link, message: Message, nowMs: number): void {
     if (link.rights === null) return;
-    // A leaf that waits for a session may need dots that arrive here later. Older builds do not repeat their request.
+    // A leaf that waits for a session token's dots may need some that arrive here later, so its link must stay awake.
+    // It says so with an empty `told`, which it repeats (`askForClock` in heartbeats.ts). An older build, known by the
+    // lack of `mayRest`, sends only a `fetch` and does not repeat it. Its link therefore stays awake for good.
     const isWaiting = link.heartbeat.mayRest
       ? message.type === 'told' && message.told.length === 0
       : message.type === 'fetch';

@@ -117,7 +117,10 @@ export class QuietLinks {
     this.#excuseSilence(nodeOf(link), nowMs);
   }
 
-  /** A member may be silent only while both sides rest. After a restart, its older link may stay open for a while. */
+  /**
+   * Tells the failure detector for how long the member may be silent. That is zero unless both sides rest. The newest
+   * ready link decides, because after a restart the member's older link may stay open for a while.
+   */
   #excuseSilence(node: string, nowMs: number): void {
     const heartbeat = this.#core.linksTo(node).findLast(({ isReady }) => isReady)?.heartbeat;
     this.#parts.detector()?.rest(node, heartbeat?.isResting === true ? heartbeat.peerRestMs : 0, nowMs);
@@ -154,7 +157,8 @@ export class QuietLinks {
   poll(about: 'clocks' | 'suspects'): () => boolean {
     const { forwarding, holders, memberLinks } = this.#core;
     const isAlive = (node: string): boolean => this.#parts.detector()?.stateOf(node) === 'alive';
-    // A new suspicion is announced, but its end is not.
+    // A peer announces a new suspicion at once, but not its end. So its suspects can be outdated only if they include a
+    // member that is alive here.
     const mayBeOutdated = (link: Link): boolean =>
       about === 'clocks' || forwarding.secondHop?.unreachableFrom(link, holders.listed()).some(isAlive) === true;
     const stale = [...memberLinks].filter((link) => link.isQuiet && isAlive(nodeOf(link)) && mayBeOutdated(link));
