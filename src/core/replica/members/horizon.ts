@@ -15,7 +15,8 @@
  * ⚑ horizon-clock: a time is never later than its member's wall clock was. The times of a peer whose wall clock is ahead are moved
  * back by that much, and a row from the future is ignored. So one wrong wall clock can delay the horizon, but not advance it.
  *
- * Members of earlier releases send no rows. They are sighted, but never heard. See docs/internals/decisions/0041.
+ * Members of earlier releases send no rows. They are *sighted* (known to have run at some time), but never heard. See
+ * docs/internals/decisions/0041-horizon.md.
  */
 import type { Clock } from '../../../../crdts/causality/clock.ts';
 import type { Dot } from '../../../../crdts/causality/dot.ts';
@@ -30,7 +31,10 @@ import { SKEW_MAX_MS } from '../checks/wall-clock.ts';
 import { encodeRows, latestOf, readRows, type Row, type Rows, type Sighting, UNKNOWN } from './horizon-rows.ts';
 import { StableClock } from './stable-clock.ts';
 
-/** In the key space of a replica's own state (sync/key-spaces.ts). Backups leave it out, and earlier releases ignore it. */
+/**
+ * The stored key of `#floorMs` and the rows (src/core/sync/key-spaces.ts). It and the layout in `save` must stay
+ * readable. Backups leave it out, and earlier releases ignore it.
+ */
 const HORIZON: Key = 'h\0\0Hv';
 
 /** The rows are stored once a time has advanced this far. An idle member commits that often, and a crash loses that much. */
@@ -60,7 +64,10 @@ export class Horizon {
   readonly #rows: Rows;
   #saved: Rows;
   readonly #stable: StableClock;
-  /** When this replica noticed that a holder had gone. That one may have left its writes with any other. */
+  /**
+   * When this replica noticed that a holder had gone. That one may have left its writes with any other. So the horizon
+   * is 0 until all remaining holders have been heard up to this time.
+   */
   #floorMs: number;
   /** At most two per peer: the oldest, so that one settles while the peer keeps writing, and the newest. */
   readonly #claims = new Map<string, Claim[]>();
@@ -247,7 +254,7 @@ export class Horizon {
       if (claims.length === 0) this.#claims.delete(peer);
     }
     if (!this.#stable.isBusy) return;
-    // The members of an idle space have no links.
+    // The holders of an idle named space have no links, so there a holder is away only if it is also suspected.
     const isAway = (node: string): boolean =>
       this.#linkTo(node) === undefined && this.#core.space?.isSuspected(node) !== false;
     this.#stable.advance(this.#least('ackMs'), [...this.#rows.keys()].some(isAway), this.#parts.now());
@@ -255,7 +262,8 @@ export class Horizon {
 
   #merge(rows: Rows): void {
     for (const [node, { heardMs, ackMs, ...sighting }] of rows) {
-      // The member's entry may have arrived only with the data.
+      // `received` has applied this sighting already, unless the member had no row then. Its entry in the membership
+      // table may have arrived only with the data.
       this.#sight(node, sighting);
       const row = this.#rowOf(node);
       this.#set(node, { ...row, heardMs: Math.max(row.heardMs, heardMs), ackMs: Math.max(row.ackMs, ackMs) });

@@ -15,7 +15,7 @@
  *
  * Whether this node's data can be relied on is a separate question, which catch-up.ts answers.
  *
- * Entries change rarely, so all work happens in `tick` or after a system record changes, never on a hot path.
+ * Entries change rarely, so the table is read in `sweep`, or in `advance` after a system record has changed.
  */
 import type { Effect, Now } from '../../protocol/terms.ts';
 import type { Edit } from '../../../../crdts/engine/engine.ts';
@@ -28,6 +28,7 @@ import { CatchUp } from './catch-up.ts';
 import type { Leaving, LeavingParts } from './leaving.ts';
 import type { Roster } from './roster.ts';
 
+/** These close codes are transmitted. A node that gets `Removed` from a member marks itself as removed. */
 const REMOVAL = ['Removed', 'Your node was removed from the cluster. Rejoin under a new id.'] as const;
 /** Sent by a node that was itself removed. It says nothing about the receiver. */
 const OWN_REMOVAL = ['PeerRemoved', 'This node was removed from its cluster and does not sync.'] as const;
@@ -222,7 +223,7 @@ export class ClusterState {
   /** Checks for peers whose data has all arrived without a round. */
   #checkCaughtUpPeers(): void {
     for (const link of this.#core.memberLinks) {
-      // Every peer whose table counts leads to the same conclusions, so one is enough.
+      // Every peer whose membership table is trusted (roster.ts) leads to the same conclusions, so one is enough.
       if (link.isReady && link.peer.ahead.isEmpty && this.#parts.roster.isIn(link)) return this.caughtUp(link);
     }
   }

@@ -175,7 +175,8 @@ export class Liveness {
     const { info, queue, bytesReceived } = link;
     const known = info === null ? undefined : this.#memberStates.get(info.node);
     if (known === undefined || info === null) return;
-    // A leaf's clock may have events that it cannot send, and then never equals the member's.
+    // A leaf's clock may have events that it cannot send, and then never equals the member's. So the link also counts
+    // as having been equal if nothing was left to send or to receive.
     if (this.#watchedLinks.has(link) && link.toCome.isEmpty && this.#parts.backlogOf(info.node, link.peer) === 0)
       known.failedLinks.equal(link);
     known.failedLinks.closed(link, now.monoMs);
@@ -199,8 +200,9 @@ export class Liveness {
   }
 
   /**
-   * Whether the link may be dead: its peer is silent, or reports this node as silent. A rest counts too, because a peer does not
-   * dial again while its end of the link works.
+   * Whether the link may be dead: its peer is silent, or reports this node as silent. An announced pause of heartbeats
+   * (a *rest*, heartbeats.ts) counts as silence too, because a peer does not dial again while its end of the link
+   * works.
    */
   isDoubtful(link: Link, now: Now): boolean {
     const status = link.info === null ? undefined : this.#detector?.statusOf(link.info.node, now.monoMs);
