@@ -29,7 +29,10 @@ import { holdsAll } from '../../cluster/prefixes.ts';
 import { itemsOf, RECOVERY } from '../../cluster/recovery-window.ts';
 import { decodeSeen, encodeSeen, SEEN_ITEMS_MAX, type SeenUnder } from '../../sync/clocks/seen-lists.ts';
 
-/** Followed by a hash of the owner: a user, a token without a user, or a node without a token. Each return adds a value. */
+/**
+ * Followed by a hash of the owner: a user, a token without a user, or a node without a token. Each return (returns.ts)
+ * adds a value: `[time, items]`. Paths and values are stored and replicated, so their format must not change.
+ */
 const NOTES: Path = `${RECOVERY}d`;
 /** Every member keeps the notes in memory, at about eight times their stored size. */
 const OWNER_BYTES_MAX = 2 ** 20;

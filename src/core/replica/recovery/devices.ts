@@ -4,7 +4,8 @@
  *
  * A device that writes only in named spaces has no node record in the default space. So a restore finds those in the spaces,
  * and lists them in local keys of the restored member. A device has another node id in each space. To list it only once, devices
- * are compared by their *label*, which is their name and their user. Two with different invitations are never the same.
+ * are compared by their *label*, which is their name and their user. Two with different *device names*, which are the
+ * names of their invitations (device-names.ts), are never the same.
  */
 import { endOfPrefix, type Path } from '../../../../crdts/encoding/path.ts';
 import type { Edit, Engine } from '../../../../crdts/engine/engine.ts';
@@ -26,10 +27,16 @@ import {
 import { DEVICE_NAMES, deviceNameIn } from '../../cluster/device-names.ts';
 import type { DeviceNamed } from '../../protocol/terms.ts';
 
-/** Followed by the device's node id. */
+/**
+ * Followed by the device's node id. The value is the array in `noteReturn`. It is stored and replicated, so its items
+ * must keep their positions.
+ */
 const RETURNS: Path = `${RECOVERY}r`;
 
-/** Followed by the device's node id in one space. The value has its name, its user, when its last run there began, and its device name. */
+/**
+ * Followed by the device's node id in one space. The value has its name, its user, when its last run there began, and
+ * its device name. They are stored as an array in this order, which must not change.
+ */
 const OF_SPACES: Key = 'h\0\0W';
 
 export function noteReturn(

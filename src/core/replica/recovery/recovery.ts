@@ -111,7 +111,8 @@ export class Recovery {
   /** Call after the peer's hello, before the clocks are compared. */
   linkAccepted(link: Link): void {
     if (link.rights === null) return;
-    // A space without leaves is not told of changes.
+    // The window is stored in the default space, and a named space without leaves is not told when it changes. So it is
+    // read again here.
     if (this.#core.space) this.#review(link);
     const window = (link.window = this.#windowFor(link));
     const node = link.info?.node ?? '';
@@ -270,7 +271,11 @@ export class Recovery {
     this.#parts.writing.repeatDelete();
   }
 
-  /** A leaf cannot return the keys that it may only read. So no member would see its dead values there, and remove them. */
+  /**
+   * Tells the leaf which of its values the notes name as dead (dead-dots.ts), under the prefixes that it may only read.
+   * It cannot return those keys, so no member would see its dead values there and remove them. The message says that
+   * none of the dots in `scope` is live, which makes the leaf remove them.
+   */
   #tellOfDead(link: Link): void {
     const { rights, info, peer } = link;
     const { shard } = this.#core.engine;

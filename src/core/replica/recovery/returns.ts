@@ -28,11 +28,15 @@ import type { Returning } from '../../sync/sender.ts';
 import type { History } from '../../sync/upload/history.ts';
 import { addForgotten, forgottenIn } from './forgotten.ts';
 
+/** The stored key of the last `Returned`. It and the layout in `#note` must stay readable. */
 const RETURNED: Key = 'h\0\0sr';
 /** Members that are cut off from each other can name different windows. The leaf must not return to them in turns. */
 const WINDOWS_MAX = 8;
 
-/** Released leaves redial at once after this code. */
+/**
+ * The close code for any reconnect in a recovery window. It is this one because released leaves redial at once after
+ * it.
+ */
 export const RECONNECT = 'PrefixesChanged';
 
 interface Returned {
@@ -135,7 +139,8 @@ export class Returns implements Returning {
   }
 
   mayBegin(link: Link): boolean {
-    // After widening, the clock lacks the events that this leaf has deleted, so the round could not list them as dead.
+    // A leaf is *widened* after it has begun to hold more prefixes. Its clock then lacks the events that it has
+    // deleted, so the round could not list them as dead.
     const hasWholeClock = !this.#core.engine.isWidened || this.#caughtUp.has(link) || link.peer.ahead.isEmpty;
     return hasWholeClock && this.#completed === null;
   }
@@ -201,7 +206,7 @@ export class Returns implements Returning {
     for (const actor of identity.ownActors) removeActor(lost, actor);
     this.onReturned?.(lost.clone());
     lost.removeAll(this.#parts.history.confirmed.replacedDots);
-    // The links refer to the clock.
+    // Each link keeps its peer's clock as a difference from the local one, so all must close before that loses dots.
     this.#reconnect();
     const ofMembers = new Set<Path>();
     for (const { actor, n, path } of engine.walk(lost.clone(), Infinity)) {
