@@ -1,6 +1,6 @@
 /**
  * Gives an operation id one effect, although two members have each applied its write. That happens if a retry reaches a
- * member before the first attempt does. Each attempt leaves a note (quorum/attempt-notes.ts), and the notes meet:
+ * member before the first attempt does. Each attempt leaves a note (attempt-notes.ts), and the notes meet:
  *
  *     A: add 5 under "order-17", and crashes before it syncs
  *     B: add 5 under "order-17", the client's retry
@@ -11,12 +11,13 @@
  *
  * ⚑ retry-sole: a revert is not idempotent, so one member makes it, in one batch with the removal of the loser's note.
  * That is the loser's writer. If the writer does not hold the data any more, it is the holder with the lowest id.
- * Meanwhile the winner's writer removes the loser's list items. A user who saw both twins might delete the wrong one.
+ * Meanwhile the winner's writer removes the loser's list items. A user who saw an item twice might delete the wrong
+ * one.
  *
  * ⚑ retry-heard: a note outlives its id until all holders have been heard about it. Otherwise B's would be gone when A returns.
  *
  * The notes are the only stored state. After a start, one pass over them finds the work that is left.
- * See docs/internals/decisions/0035.
+ * See docs/internals/decisions/0035-retries.md.
  */
 import { gapsIn } from '../../../../crdts/causality/clock.ts';
 import { unlessMalformed } from '../../../../crdts/errors/corruption.ts';
@@ -75,7 +76,7 @@ export class Duplicates {
   /** The postponed losers whose list items and values this member has removed. */
   readonly #partlyReverted = new Set<Path>();
   #publishedCount = 0;
-  /** Zero once that time has passed. */
+  /** Until this monotonic time, postponed losers keep the copy loaded. Zero once that time has passed. */
   #loadedUntilMs = 0;
   readonly #reports: Duplicate[] = [];
 
@@ -184,7 +185,8 @@ export class Duplicates {
     for (const [otherPath, record] of this.#core.engine.storedRows(start, end)) {
       const other = otherPath === path ? null : attemptIn(otherPath, record);
       if (other === null) continue;
-      // The optional parts may differ, because a client computes a row's edits from what each member has.
+      // Only the `fixed` digests are compared. The rest of a request may differ, because a client computes a row's
+      // edits from what each member has.
       if (request === undefined || other.request === undefined || request.fixed === other.request.fixed)
         attempts.push(other);
     }

@@ -9,6 +9,9 @@
  *
  * ⚑ retry-repeated: only an effect that the winner has too is reverted. Attempts can differ. A PUT writes only what is not
  * stored yet, so a winner that has seen a part of the loser relies on that part.
+ *
+ * crdts/stocks/stock-path.ts describes a stock's ledger. A *line* is one of its counters. The line's `sign` is '+' for
+ * additions and '-' for takes. The other signs do not change the amount.
  */
 import { Clock } from '../../../../crdts/causality/clock.ts';
 import type { Dot } from '../../../../crdts/causality/dot.ts';
@@ -34,12 +37,15 @@ export interface Kept extends Pick<Duplicate, 'reason' | 'amount'> {
 export interface Revert {
   /** Of list items and values. Any number of members may write these. */
   readonly removals: Edit[];
-  /** Of counters and stocks. Each member that wrote these would count. */
+  /** Of counters and stocks. Only one member may write these, because they would take effect once per writer. */
   readonly compensations: Edit[];
   readonly kept: Kept[];
 }
 
-/** The engine must have all events of both attempts. Takes return to the share of `holder`. Throws `RecordDamaged`. */
+/**
+ * The engine must have all events of both attempts. Takes return to the share of the shareholder `holder`. Throws
+ * `RecordDamaged`.
+ */
 export function planRevert(engine: Engine, holder: string, loser: Attempt, winner: Attempt): Revert {
   const dots = new Clock();
   dots.add(loser.actor, loser.first, loser.n);
