@@ -7,7 +7,10 @@
  *     Ew <leaf>          the paths at which this leaf was refused *blindly*
  *
  * A refusal is blind if the leaf had events of other leaves that all members have lost. The member then cannot know
- * which values the refused write has replaced. See `validateRemovals` in ../receiving/held-records.ts.
+ * which values the refused write has replaced. See `validateRemovals` in held-records.ts.
+ *
+ * Members of different releases read each other's notes. So the paths above and the field names of all notes are part
+ * of the stored format.
  */
 import { type Actor, type Dot, formatActor } from '../../../../../crdts/causality/dot.ts';
 import type { Edit, Engine } from '../../../../../crdts/engine/engine.ts';
@@ -35,7 +38,7 @@ const BLIND_PATHS_MAX = 256;
 /** Writes events of this member. Without `time`, an event gets the next timestamp. */
 export type Write = (edit: Edit, time?: number) => void;
 
-/** The part of a chain between two totals. */
+/** A *stretch*: the part of a chain between two totals. Notes store it as it is, so its field names must not change. */
 export interface ChainSegment {
   readonly from: Totals;
   readonly to: Totals;

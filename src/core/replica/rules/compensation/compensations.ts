@@ -92,7 +92,7 @@ export class Compensations {
     this.#core.log('debug', 'a write was refused', { node, deviceName, token: token?.id, key, reason });
   }
 
-  /** Writes again the values that the change has replaced. The leaf pays for that. */
+  /** Writes again the values that the change has replaced. That is charged to the leaf's budget (rewrite-budget.ts). */
   #revertValue(change: Change, link: Link): void {
     const { path, added } = change;
     const removed = removedBy(change);

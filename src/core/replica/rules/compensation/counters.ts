@@ -221,6 +221,7 @@ export class CounterCompensations {
         path,
         decide(keep, { n }) {
           const writer = new Writer();
+          // This is the stored format of an addition, which `chainOf` reads. The chain begins with this event.
           for (const number of [n, plus, minus]) writer.varint(number);
           return { keep, kind: 'live', body: writer.finish(), expires: 0 };
         },
@@ -356,7 +357,7 @@ export class CounterCompensations {
   }
 }
 
-/** Returns the body of a reset tombstone. */
+/** Returns the body of a reset tombstone, in the stored format that `readMark` reads. */
 function bodyOf(subtracted: readonly Chain[]): Uint8Array {
   const writer = new Writer();
   for (const { actor, begin, plus, minus } of subtracted) {

@@ -50,7 +50,7 @@ export class Declines {
   /**
    * If the validation result is a refusal that may undo writes of others, declines those and returns the rest of the batch, which
    * needs a validation result of its own. Otherwise the validation result 'stands'. Returns 'postpone', and declines nothing, if the leaf's
-   * budget cannot pay for a copy of the causal context now.
+   * budget (rewrite-budget.ts) cannot pay for a copy of the causal context now.
    */
   declineOthers({ all, changed, refusal }: ValidationResult): Arrival[] | 'stands' | 'postpone' {
     if (refusal === null || !this.#link.awaitsAuthors) return 'stands';

@@ -16,6 +16,9 @@
  *
  * Most of this file decides whether a compensating value is outdated. In doubt it stays, because removing it could lose a write.
  * test/daily/core/replica/compensation-model.test.ts checks those decisions against a model.
+ *
+ * A *default* or *restored* value is one that nobody has entered: a field's default, or a value that an undo has
+ * brought back. It has a reserved timestamp, which other writes of it share (crdts/causality/timestamp.ts).
  */
 import { clockOf, type DotSet } from '../../../../../crdts/causality/clock.ts';
 import { dotNameOf, isDotName } from '../../../../../crdts/records/deleted-names.ts';
@@ -27,7 +30,10 @@ import type { TimedValue } from '../../../../../crdts/records/records.ts';
 import { isEntered, rankOf, RESTORED } from '../../../../../crdts/causality/timestamp.ts';
 import { type CompensatingValue, isSameDot, type Notes, type Write } from './compensation-notes.ts';
 
-/** The timestamp of a tombstone that is a compensating write. It tells such a tombstone from a delete. */
+/**
+ * The timestamp of a tombstone that is a compensating write. It tells such a tombstone from a delete. It is stored and
+ * transmitted, so it must not change.
+ */
 export const COMPENSATION_TIME = 0;
 
 /** What was known about one record when it arrived. */

@@ -1,12 +1,12 @@
 /**
  * Tells a leaf which of its writes were refused. A *notice* is a system record that members send only to that leaf
  * (src/core/cluster/notices.ts), so it waits for a leaf that goes offline. The leaf copies it to its own storage
- * (replica/outcomes/refusal-inbox.ts). Members therefore hold only the notices that are *in transit*:
+ * (refusal-inbox.ts). Members therefore hold only the notices that are *in transit*:
  *
  *     refused ─▶ notice written, and announced with `refusal` ─▶ the leaf's clock has its dot ─▶ deleted
  *
  * While too many are in transit, further refusals are postponed. Only the notices of absent leaves can reach the total
- * limit, which users share (cluster/fair-share.ts), or grow old. They are then replaced by one *summary* per leaf, which
+ * limit, which users share (fair-share.ts), or grow old. They are then replaced by one *summary* per leaf, which
  * says how much is missing. Like the leaf's entry in the clock, it stays.
  *
  * record-notices.ts serves the leaves that keep no copy.
@@ -136,6 +136,8 @@ export class Notices {
     const bytes = encodeBatch(batch);
     const { reason, atMs, batchSize } = batch;
     const [{ id, key, fields, type }] = batch.records as [RefusedRecord];
+    // These field names are stored (`StoredNotice`). Readers of earlier releases ignore `part`, and see the batch's
+    // first record without its value.
     const notice = { key, fields, type, isTooLarge: true, reason, atMs, batchSize, ...(user && { user }) } as const;
     const start = `${noticesOf(node)}${id}-${digits(crc32(bytes), 8)}`;
     for (const [i, path] of partPaths(start, Math.ceil(bytes.length / PART_BYTES)).entries()) {
@@ -285,7 +287,7 @@ function recordsOf(changes: readonly Change[], nowMs: number): RefusedRecord[] {
     // A reset has no value, even if concurrent additions outlast it.
     const written = type === 'counter' && event.kind === TOMBSTONE ? undefined : newValue;
     const isAddition = type === 'counter' && written !== undefined;
-    // Additions after their writer's reset or link start new chains, which hold just those amounts.
+    // Additions after their writer's reset or undo tombstone start new chains, which hold just those amounts.
     const own = change.added.filter(({ actor }) => actor === event.actor);
     const isAfterReset = ofKind(own, TOMBSTONE).length > 0;
     const amount = (): number =>
@@ -306,6 +308,7 @@ function recordsOf(changes: readonly Change[], nowMs: number): RefusedRecord[] {
       },
     ];
   });
+  // `slot` names a document's field (chunk-path.ts). One with ':~', such as the root marker, holds no chunk.
   const isChunk = ({ slot, value }: RefusedRecord): boolean => value.length > 0 && slot !== '' && !slot.includes(':~');
   const edited = new Set(records.filter(isChunk).map(({ key }) => key));
   return records.filter((record) => record.slot === '' || isChunk(record) || !edited.has(record.key));

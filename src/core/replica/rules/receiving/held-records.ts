@@ -282,7 +282,7 @@ export class HeldRecords {
     // unknown is then another node's, and its events may never come.
     const expectsMoreEvents = !(isAllSent ? (this.#link.rights?.ownOf(later) ?? later) : later).isEmpty;
     // After such a round only the leaf's own batches wait. A forwarded event does not, nor does one of an actor that
-    // the leaf has disowned: the rest of those may be only on a member that is off.
+    // the leaf has disowned (`Identity.disown`): the rest of those may be only on a member that is off.
     const mayWait = ({ actor }: Entry): boolean =>
       !isAllSent || this.#core.identity.nodeOf(actor) === this.#link.info?.node;
     const isWrittenDuringRound = ({ event }: Held): boolean =>
@@ -429,7 +429,7 @@ export class HeldRecords {
    * 3. If the compensating write did not cover event 1, A would keep "b" beside it.
    * 4. The round completes, and adds event 1 to this member's clock. The members would differ with equal clocks.
    *
-   * Returns false if the leaf's budget cannot pay for the copy of that context now.
+   * Returns false if the leaf's budget (rewrite-budget.ts) cannot pay for the copy of that context now.
    */
   #addSkippedToContext(batch: readonly Arrival[]): boolean {
     const { engine } = this.#core;

@@ -16,7 +16,10 @@ import { decodeValue, removeRecord, setRegister } from '../../../../../crdts/typ
 import { type Digest, DIGEST_BYTES, type Digests } from './digests.ts';
 import type { Write } from '../compensation/compensation-notes.ts';
 
-/** Inside `MOVE_NOTES` (replica/data/expiry.ts), so that members of earlier releases also remove the expired ones. */
+/**
+ * Inside `MOVE_NOTES` (src/core/replica/data/expiry.ts), so that members of earlier releases also remove the expired
+ * ones.
+ */
 export const DELETE_NOTES: Path = `${SYSTEM}vd`;
 
 const DAY_MS = 86_400_000;
@@ -30,6 +33,7 @@ const SAMPLE_COUNT = 8;
 /** Returns the prefix of the paths in the record's unit. */
 export const unitOf = (path: Path): Path => path.slice(0, endOfName(path, 0) + 1);
 
+/** A note stores the index of its kind, so this order must not change. Nor may the layout in `encode`, or `#pathOf`. */
 const KINDS = ['spent', 'row', 'values'] as const;
 
 export interface DeleteNote {

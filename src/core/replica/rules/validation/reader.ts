@@ -7,6 +7,9 @@
  *
  * Rules run on the member's only thread, so all reads for one batch share a limit. A leaf also pays for them
  * (src/core/sync/validation/rewrite-budget.ts), which bounds the reads for many batches.
+ *
+ * A rule may come from another release. So the members of `SpaceReader` and `ValidationState` that
+ * src/api/store/frozen-names.ts lists must not be renamed.
  */
 import { HearsayError } from '../../../../../crdts/errors/error.ts';
 import { Handles, type Host } from '../../../../../crdts/handles/handles.ts';

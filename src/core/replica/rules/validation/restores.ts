@@ -17,6 +17,9 @@
  *
  * Known limit: a member cannot tell whether a device has really missed an edit. So rules are told whether a restore is
  * exact.
+ *
+ * Notes are stored, and other members compare their digests. So changing what a digest is computed from makes the
+ * existing notes prove nothing.
  */
 import { toByteString } from '../../../../../crdts/encoding/bytes.ts';
 import { isHidden } from '../../../../../crdts/records/hidden.ts';
