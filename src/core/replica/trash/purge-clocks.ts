@@ -16,7 +16,8 @@
  * whole clock would not do, because it may download the late work before it uploads the flag. Such a *repeat's clock* is ignored
  * while the row has any other, or it would cut short a purge that is still waiting.
  *
- * A clock takes about 12 bytes per actor, until the last of its flags is gone. A leaf pays for that (sync/validation/rewrite-budget.ts).
+ * A clock takes about 12 bytes per actor, until the last of its flags is gone. A leaf pays for that
+ * (rewrite-budget.ts).
  */
 import { concat, Reader } from '../../../../crdts/encoding/bytes.ts';
 import { Clock } from '../../../../crdts/causality/clock.ts';
@@ -42,7 +43,7 @@ export const PURGE_CLOCKS: PathRange = { start: FLAGS, end: endOfPrefix(CLOCKS) 
 /** A value has at most 1 MiB, and its encoding may double these bytes. */
 const PIECE_BYTES = 256 * 1024;
 
-/** Ends the name of a repeat's clock. */
+/** Ends the name of a repeat's clock. Like the two prefixes, it is stored and must not change. */
 const REPEAT = '~';
 
 /** What a purge has seen, and the names under which that is stored. */
@@ -98,7 +99,8 @@ export class PurgeClocks {
     if (link.info?.role === 'member') return;
     const erased = new Set([this.#lastErased.get(link), ...maps]);
     if (maps.length > 0) this.#lastErased.set(link, maps.at(-1)!);
-    // A purge leaves the id of a seed that it has not seen, and has erased the row all the same.
+    // A purge leaves the id of a seeded row (crdts/rows/seed-marker.ts) that it has not seen, and has erased the row
+    // all the same.
     const records = { entries: (path: Path): readonly Entry[] => this.#engine.storedRecord(path)?.entries ?? [] };
     for (const { map } of flags) if (hasOutlivedDelete(records, map)) erased.add(map);
     const first = flags.filter(({ map }) => erased.has(map));
@@ -222,7 +224,10 @@ export class PurgeClocks {
 
 const valueOf = ({ body }: Entry): unknown => unlessMalformed(() => decodeValue(body));
 
-/** A malformed value gives the name '', which no clock has. Without a name, the purge would take all children. */
+/**
+ * A malformed value gives the name '', which no clock has. If it gave no name, the purge would count as having no
+ * clock, and would erase all children of the row.
+ */
 const namesIn = (entries: readonly Entry[]): string[] =>
   ofKind(entries, 'live')
     .flatMap(valueOf)
