@@ -213,7 +213,10 @@ export class MemberRole implements RoleHooks {
     return this.#compressor.compress(written, link);
   }
 
-  /** ⚑ author-first: a feed may read a record as soon as it arrives, so its notes must not arrive later. */
+  /**
+   * ⚑ author-first: a feed may read a record as soon as it arrives, so the notes that name its author
+   * (src/core/cluster/authors.ts) must not arrive later.
+   */
   withAuthors(records: readonly SentRecord[], link: Link, outbox: Sending): readonly SentRecord[] {
     if (link.rights !== null) return records;
     const lacking = this.#authors.sourcesOf(records).flatMap((path) => {

@@ -12,6 +12,9 @@
  *     progress.ts         sends what is ready, and runs the timers
  *     role.ts             what differs between a member and a leaf
  *     node-operations.ts  membership and tokens, which concern the node rather than one space
+ *
+ * Released bundles of entry points use some members of `Replica` by name. src/api/store/frozen-names.ts lists them,
+ * under `observed` and `Replica`. They must not be renamed.
  */
 import type { Clock } from '../../../crdts/causality/clock.ts';
 import type { Dot } from '../../../crdts/causality/dot.ts';
@@ -216,7 +219,7 @@ export class Replica implements ReplicaCore {
     this.#progress.advance(now);
     this.#isClosed = true;
     for (const link of [...links.all.values()]) hangUp(link, 'Closing', 'This node is shutting down.');
-    // Earlier, the last messages would wait for this write.
+    // Messages wait until the open batch is durable. So this write comes last, or it would hold back the last ones.
     this.horizon?.save();
   }
 
@@ -364,9 +367,10 @@ export class Replica implements ReplicaCore {
 
   #regrant(grant: Grant | undefined, interests?: readonly string[]): void {
     const { holding, removals } = this.#parts;
-    // The deletes must exist before they can be withheld.
+    // If the new grant forbids a running bulk removal, finish that now. Its deletes must exist as events before they
+    // can be withheld.
     while (grant !== undefined && removals.notes.all.some(({ prefix }) => !permits(grant, prefix))) removals.advance();
-    // The journal has copies of values.
+    // The journal has copies of values, which must not outlast the right to read them.
     if (!holdsAll(prefixesOf(grant), this.identity.interests)) this.clearJournal();
     holding.regrant(grant, interests);
   }

@@ -2,6 +2,8 @@
  * Builds a replica's status, its metrics, and the view that src/core/inspect queries.
  *
  * It only reads, so calling it never changes the replica's behaviour.
+ *
+ * The field names of the status are public: the library, the HTTP API and the CLI return them.
  */
 import { hex, type LinkStatus, type Now } from '../protocol/terms.ts';
 import { dotCountOf } from '../../../crdts/causality/clock.ts';
@@ -82,7 +84,8 @@ export class Status {
       clockTrouble: this.#parts.wallClock?.trouble(now) ?? null,
       isReturning: this.#core.isSilent(),
       isRemoved: identity.isRemoved,
-      // The next report on a quiet link will probably show that its member has them.
+      // These members hold up tombstones. One with an equal, quiet link is left out, because its next report
+      // (quiet-links.ts) will probably show that it has them.
       blockedBy: tombstones.blockedBy.filter(
         (node) => !links.some((link) => link.node === node && link.isQuiet && link.state === 'equal'),
       ),

@@ -101,7 +101,10 @@ export class Writing {
     for (const { path } of rowEdits.edits) written(path, dots[at++]!);
   }
 
-  /** ⚑ refusal-follows: a leaf's delete writes one tombstone for each name of the values that it has seen. */
+  /**
+   * ⚑ refusal-follows: a leaf's delete writes one tombstone for each name of the values that it has seen. A *name*
+   * identifies a value, and is stored as the tombstone's `expires` (crdts/records/deleted-names.ts).
+   */
   #applyNaming(edit: Edit, time: number | undefined): Dot[] {
     const { path } = edit;
     let names: number[] = [];
