@@ -9,6 +9,9 @@
  *
  * ⚑ same-list: a channel opens only between members with the same durable holder list, and closes when the list changes
  * on either side. So every message that the replica receives on it was sent under its current list.
+ *
+ * `CHANNEL_KINDS` in src/core/protocol/spaces.ts explains the kinds of channels. The close codes are transmitted, and
+ * peers act on `Idle` and `SpaceDeleted`, so they must not be renamed.
  */
 import type { HearsayError } from '../../../crdts/errors/error.ts';
 import type { ChannelKind } from '../protocol/spaces.ts';
@@ -153,7 +156,10 @@ export class Copy {
     context.options.wake();
   }
 
-  /** A loaded copy does its own work. An earlier time is kept, so that the index is not rewritten with every batch. */
+  /**
+   * Says when to load the space for its work (`CopySummary.dueMs`). That is at least `limits.dueMs` from now, because a
+   * loaded copy does its own work. An earlier time is kept, so that the index is not rewritten with every batch.
+   */
   #workAt(workMs: number, isChanged: boolean): Pick<Row, 'workMs' | 'dueMs' | 'tryCount'> {
     const { now, limits } = this.#parts.context;
     const dueMs = Math.max(workMs, Math.ceil(now.wallMs + limits.dueMs));
@@ -163,7 +169,8 @@ export class Copy {
 
   #changed(): void {
     this.#parts.context.effects.push({ type: 'changed', name: this.name, isDeleted: false });
-    // The other holders compare their own directories. Telling them would load the space on each.
+    // A change that was only fetched from a holder opens no channels. The other holders find it when they compare
+    // directories, and telling them would load the space on each.
     const isFetched = !this.isPinned && this.#channels.size > 0 && !this.#has(({ kind }) => kind !== 'pull');
     if (!isFetched) this.keepConnected();
   }

@@ -58,7 +58,11 @@ export interface SlotSum {
 
 export const readSlotSum = (reader: Reader): SlotSum => ({ sum: readHash(reader), count: reader.varint() });
 
-/** The digest of a copy with this `CopySummary.state`. The name is included, so that equal copies do not cancel out. */
+/**
+ * The digest of a copy with this `CopySummary.state`. The name is included, so that equal copies do not cancel out in a
+ * slot's sum. Digests are stored and compared between members, so every release must compute the same ones, also in
+ * `deletionOf`.
+ */
 export const digestOf = (name: string, state: Uint8Array | null, hash: Context['options']['hash']): bigint =>
   hashOf(hash(concat([encodeUtf8(`${name}\0`), state ?? NO_BYTES])));
 

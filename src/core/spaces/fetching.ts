@@ -6,6 +6,8 @@
  * holder list that it began with.
  *
  * A pending holder with rows of its own (`Slot.hasOwnRows`) then pushes to an owner the spaces that the owner lacks.
+ *
+ * holder-list.ts describes the states of a holder, and `Lists.isVerified` what it means to have *verified* a slot.
  */
 import { isSpaceName } from '../cluster/space-name.ts';
 import { type Answer, type HolderList, type Question, type RowDigest, ROWS_MAX } from '../protocol/spaces.ts';
@@ -191,7 +193,8 @@ export class Fetching {
     const slot = lists.at(question.slot);
     if (!lists.merge(peer, question) || !lists.isListed(slot)) return peer.sendControl({ ...REFUSED, id });
     const rows = directory.page(slot.number, question.after, ROWS_MAX);
-    // The only serving holder stays verified when this newcomer becomes the second.
+    // The only serving holder counts as verified without a comparison. Storing that keeps it verified when the asking
+    // member becomes the second serving holder.
     const isVerified = (slot.isVerified = lists.isVerified(slot));
     context.afterDurable(() => peer.sendControl({ ...ACCEPTED, id, isVerified, rows }));
   }

@@ -2,11 +2,11 @@
  * Hands over and erases *guest copies*: the spaces on this member in slots that it does not hold. They are a former
  * holder's data, hints of sloppy writes, restored backups, and spaces that local code has opened.
  *
- *     a page of rows is offered to the ready holders
+ *     a page of directory rows is offered to the listed holders, of which only the ready ones count
  *       ├─ N of them have the same row  ──▶ erased without loading it
  *       └─ otherwise                    ──▶ loaded, and synced until N of them contain its clock ──▶ erased
  *
- * A pinned guest copy stays. It syncs by itself (copy.ts).
+ * N is the number of copies (holder-list.ts). A pinned guest copy stays. It syncs by itself (copy.ts).
  */
 import { assert } from '../../../crdts/errors/assert.ts';
 import { isSpaceName } from '../cluster/space-name.ts';

@@ -9,6 +9,8 @@
  * Releasing moves no data. The slot's spaces become guest copies, and guests.ts erases those later.
  * A member that is down keeps its slots. Only the membership and the settings change the owners.
  * The entry also follows the number of copies (copy-counts.ts).
+ *
+ * holder-list.ts defines the states and N. A *row* is a space's entry in the directory (directory.ts).
  */
 import type { CopyCount, HolderEntry, HolderState } from '../protocol/spaces.ts';
 import type { CopiesParts } from './copies.ts';
@@ -66,7 +68,8 @@ export class HandOver {
   /** A list that was lost to corruption comes back from peers. The cluster's only member has none to wait for. */
   #takeIfAlone(slot: Slot): void {
     const { context, lists, owners } = this.#parts;
-    // A newcomer may learn the settings before the membership, so the participants decide.
+    // A newcomer may learn the settings before the membership, so the members that the settings list (*participants*,
+    // owners.ts) decide.
     const isGone = (node: string): boolean => owners.statusOf(node) === 'left' || owners.statusOf(node) === 'removed';
     const others = owners.settings?.participants.filter(({ node }) => node !== context.node && !isGone(node));
     if (others?.length === 0 && owners.statusOf(context.node) === 'up' && owners.members.length === 1)
@@ -157,7 +160,10 @@ export class HandOver {
     return slot.hasOwnRows ?? this.#parts.directory.counts[slot.number] !== 0;
   }
 
-  /** The reachable owners that may lack this member's own rows. A settled slot would read as empty there. */
+  /**
+   * The reachable owners that may lack this member's own rows. They would otherwise serve the slot without those
+   * spaces.
+   */
   #lacking(slot: Slot, { listed }: Quorums): string[] {
     const { owners, peers } = this.#parts;
     if (!this.#hasOwnRows(slot)) return [];

@@ -6,6 +6,9 @@
  *
  *     released ──▶ pending ──▶ ready ◀──▶ draining ──▶ released          pending ──▶ released
  *
+ * A *pending* holder is still fetching the slot, a *ready* one has it, and a *draining* one waits to give it up. A
+ * *released* member is not a holder. N is the number of copies, and W is how many of N a write's level asks for.
+ *
  * With N = 3, a quorum write needs 2 of 3 holders at rest, and 3 of 4 while a fourth is pending. Any two serving holders
  * then include one that has the write, before and after the move.
  *
@@ -60,7 +63,7 @@ export function mergeLists(mine: HolderList, theirs: HolderList): HolderList {
 /**
  * Returns the holders that count.
  * ⚑ removal-noted: a removed holder stays listed, as one that never answers, until every other holder has noted its
- * removal. It may have been the only witness of a newcomer.
+ * removal. It may have been the only holder that knew of a new one.
  */
 export function listedOf(list: HolderList): HolderEntry[] {
   const holders = list.filter(({ state }) => state !== 'released');
@@ -115,7 +118,10 @@ export class Quorums {
     return w > n ? Number.POSITIVE_INFINITY : this.listed.size - (n - w);
   }
 
-  /** ⚑ write-serving: otherwise two newcomers are a quorum while the founder, who knows of neither, reads alone. */
+  /**
+   * ⚑ write-serving: one acknowledgement must be from a serving holder. Otherwise two pending holders are a write
+   * quorum while the only serving one, which knows of neither, reads alone.
+   */
   isWritten(level: Level, acknowledged: ReadonlySet<string>): boolean {
     return countIn(this.listed, acknowledged) >= this.writeCount(level) && countIn(this.serving, acknowledged) > 0;
   }

@@ -58,6 +58,7 @@ export class Slot {
     this.number = number;
   }
 
+  /** What a message carries to say under which holder list it was sent. The receiver checks it with `Lists.merge`. */
   get fence(): Fence {
     return { slot: this.number, list: this.list };
   }
@@ -136,7 +137,7 @@ export class Lists {
     this.isVerified(slot);
   }
 
-  /** One hash per group of slots. */
+  /** One hash per group of slots. Members compare these in summaries, so every release must compute the same ones. */
   hashes(): bigint[] {
     const hashes = new BigUint64Array(LIST_GROUPS);
     for (const { number, hash } of this.slots) (hashes[number % LIST_GROUPS] as bigint) ^= hash;
@@ -161,7 +162,7 @@ export class Lists {
     const merged = mergeLists(slot.list, list);
     const own = entryOf(merged, this.#context.node);
     if (merged.length > ENTRIES_MAX) return false;
-    // An entry of version 0 was made by the member that enabled spaces.
+    // An entry of version 0 was made by the member that enabled spaces, so lacking it is no sign of a rollback.
     if (own !== undefined && own.version > 0 && own !== entryOf(slot.list, own.node)) this.#refute(slot, merged, own);
     else if (merged !== slot.list) this.#set(slot, merged);
     if (!isSameList(slot.list, list)) {

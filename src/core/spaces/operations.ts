@@ -89,7 +89,8 @@ export class Operations {
           if (answers.size + silent.length === others.length) return done(unanswered(silent));
           return done(refused(BUSY, { missing: others.filter((node) => !answers.has(node)) }));
         }
-        // A member that knew only of itself and this one would declare itself a holder of every slot.
+        // List all members as participants (owners.ts) from the start. A member that knew only of itself and this one
+        // would declare itself a holder of every slot.
         owners.merge({ copies, participants: others.map((node) => ({ node, version: 0, isDraining: false })) });
         this.#found(answers);
         context.afterDurable(() => done(null));

@@ -4,8 +4,8 @@
  * A member is a *participant* once it has learned that spaces are enabled. An older build never becomes one, and so owns
  * nothing. Members may disagree about owners for a while. That is safe, because only holders count for quorums.
  *
- * Zones and weights apply only while every participant runs a release that has them. Otherwise the members would compute
- * different owners for good.
+ * A member's *site* is its zone and its weight. Zones and weights apply only while every participant runs a release
+ * that has them. Otherwise the members would compute different owners for good.
  */
 import type { MemberStatus } from '../cluster/membership.ts';
 import { ownersOf, type Placed } from '../cluster/placement.ts';
@@ -196,7 +196,7 @@ export class Owners {
     if (this.copies !== null) this.#update(true);
   }
 
-  /** A member that returns after leaving announces itself again. */
+  /** A member that is gone is dropped from the participants. If it returns after leaving, it announces itself again. */
   #isGone(node: string): boolean {
     const status = this.#statuses.get(node);
     return status === 'removed' || status === 'left';

@@ -17,7 +17,11 @@ import type { LinkId } from '../protocol/terms.ts';
 import type { Context } from './context.ts';
 import type { Channel } from './contract.ts';
 
-/** Bytes in flight. The default space and agreement need room in the connection's buffer of 1 MiB too. */
+/**
+ * Bytes in flight. The default space and agreement need room in the connection's buffer of 1 MiB too. A peer returns
+ * credit in steps of a quarter of its own value (src/core/protocol/credit.ts). So this must stay between a quarter and
+ * four times the value of every release, or one side waits forever.
+ */
 const WINDOW_BYTES = 192 * 1024;
 /** Bytes queued for one member. Above it, the channel with the longest queue is closed, or else the link. */
 const QUEUED_BYTES_MAX = 32 * 1024 * 1024;
@@ -70,7 +74,7 @@ export class Peer {
   readonly link: LinkId;
   readonly node: string;
   isClosed = false;
-  /** When the next summary is due. */
+  /** When the next summary (src/core/spaces/comparing.ts) is due. */
   summaryMs = 0;
   /** In a large cluster: the last summary that was due, and how often it was due before. Null after the peer's has differed. */
   summarised: { readonly text: string; readonly repeatCount: number } | null = null;

@@ -3,6 +3,8 @@
  *
  * An *owner* is a member that a slot should be on (owners.ts). A *holder* has declared that it keeps the slot
  * (holder-list.ts). A move is unfinished while an owner is not ready, or a holder is not an owner.
+ *
+ * The field names and values of these reports are public: the library, the HTTP API and the CLI return them.
  */
 import type { CopyCount, HolderEntry, HolderState } from '../protocol/spaces.ts';
 import type { CopiesParts } from './copies.ts';

@@ -2,6 +2,8 @@
  * Encodes and reads the directory's rows. A row is stored twice: whole under its name, and in short under its slot. If
  * one entry is corrupt or missing, the other stands in. If both are, the member reads the space as absent and fetches
  * it again. A corrupt row is never read as a deletion.
+ *
+ * Both encodings are stored formats, which later releases must read. keys.ts has their keys.
  */
 import { type Reader, Writer } from '../../../crdts/encoding/bytes.ts';
 import type { Actor } from '../../../crdts/causality/dot.ts';

@@ -6,6 +6,9 @@
  *     write           L − (N − W) listed holders, one of them serving
  *     sloppy write    as many copies, on any members
  *     read            R serving holders, or all listed ones
+ *
+ * L is the number of listed holders, and N the number of copies. W and R are how many of N the level of a write or a
+ * read asks for.
  */
 import { type Clock, gapsIn } from '../../../crdts/causality/clock.ts';
 import type { Actor, Dot } from '../../../crdts/causality/dot.ts';
@@ -157,7 +160,8 @@ export class SpaceHolders implements SpaceRules {
 
   #hasAllOf(link: Link): boolean {
     const lacked = this.#lacked.get(link);
-    // The peer's request comes first, so that it gets this copy's watermarks too.
+    // A link is ready only once the peer has asked for this copy's clock. Waiting for that ensures that the peer gets
+    // this copy's GC watermarks too.
     return link.isReady && lacked !== undefined && this.#engine.clock.contains(lacked);
   }
 

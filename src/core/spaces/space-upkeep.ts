@@ -2,7 +2,7 @@
  * The timers of a replica in a space. A member has thousands of them, so an idle one needs none:
  *
  * - A link between members is a channel. The connection below it has heartbeats, so the channel has none. It carries one
- *   `check` each time that it has become equal and idle.
+ *   `check`, the message of the consistency guard, each time that it has become equal and idle.
  * - A sweep runs once after each change, and then only while there are tombstones, expired records, leaves or requests.
  *
  * A leaf has ordinary links, and keeps its ordinary timers.
@@ -148,7 +148,7 @@ export class SpaceUpkeep implements SpaceHooks {
     const { core, touched } = this.parts;
     const { dueMs } = this;
     if (this.#isChanged) this.#findWork();
-    // The directory row has the time.
+    // The directory row stores `dueMs`, and only a commit updates it.
     if (this.dueMs !== dueMs) touched();
     this.#isChanged = false;
     this.#sweptDotCount = core.engine.clock.dotCount;
@@ -156,7 +156,10 @@ export class SpaceUpkeep implements SpaceHooks {
     else this.#demand = null;
   }
 
-  /** A copy that stays loaded loses its channels. It needs the holders' clocks for tombstones, and their time to expire. */
+  /**
+   * Reopens the channels from time to time while work is left. A copy that stays loaded loses its idle channels, but it
+   * needs the other holders before it can drop tombstones or remove expired records.
+   */
   #demandLater(nowMs: number): void {
     const last = this.#demand;
     if (last !== null && nowMs < last.atMs) return;

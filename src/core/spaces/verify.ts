@@ -1,6 +1,9 @@
 /**
  * Verifies the spaces in a snapshot: every copy as src/core/inspect/verify.ts does, each row against its copy and its second
  * entry, the sums of the slots, and all checksums. It loads no space, and keeps one number per copy in memory.
+ *
+ * The kinds of findings, such as `copy-orphaned`, are public (docs/reference/CLI.md). keys.ts lists the stored keys,
+ * including those under 'P'.
  */
 import { Engine } from '../../../crdts/engine/engine.ts';
 import { HearsayError } from '../../../crdts/errors/error.ts';
