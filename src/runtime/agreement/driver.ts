@@ -9,6 +9,9 @@
  * again. Ordinary data and the local view keep working, and the other members treat this one as absent.
  *
  * The voting state belongs to one node id. A member that takes a new id starts without it.
+ *
+ * src/core/agreement/contract.ts describes the machine, src/runtime/mesh/lanes.ts a *lane*, and voting-file.ts the
+ * voting state.
  */
 import { randomBytes } from 'node:crypto';
 import { HearsayError, hasCode } from '../../../crdts/errors/error.ts';
