@@ -207,7 +207,10 @@ export class MemberGateway implements Gateway {
 const rangeIn = (space: string | undefined, range: RowRange): RowRange =>
   space === undefined ? range : { ...range, name: nameIn(space, range.name) };
 
-/** The id changes too. Otherwise an idempotency key that is used in two spaces would repeat the first outcome. */
+/**
+ * The id changes too. Otherwise an idempotency key that is used in two spaces would repeat the first outcome. The table
+ * stores the derived id, and a retry may reach another member, so every release must derive it in the same way.
+ */
 const requestIn = (space: string, { id, since, operation }: AgreementRequest): AgreementRequest => ({
   id: createHash('sha256').update(nameIn(space, id)).digest('hex').slice(0, 32),
   since,

@@ -119,6 +119,7 @@ export class Operator implements AgreementOperator {
    * member may have chosen this one just before. The view at that revision shows it.
    */
   async #lastChosenAt(signal: AbortSignal): Promise<number> {
+    // Any name would do. The read serves only to learn the leader's current revision.
     const operation = { type: 'read', kind: 'key', name: 'leave' } as const;
     const request = { id: randomBytes(16).toString('hex'), since: 0, operation };
     const answer = await this.#driver

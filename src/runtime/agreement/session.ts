@@ -93,7 +93,11 @@ export class AgreementSession {
   readonly #grant: Grant | undefined;
   readonly #parts: SessionParts;
   readonly #closed: () => void;
-  /** A user keeps the scope when the token is renewed. */
+  /**
+   * The namespace of this leaf's request ids: its user, or else its token. A user keeps it when the token is renewed.
+   * It is sent in `hello` and hashed into stored ids (`#submit`). Every release must compute both in the same way, or a
+   * retry at another member would not be recognized.
+   */
   readonly #scope: string;
   readonly #calls = new Map<number, Call>();
   readonly #usage = noUsage();
@@ -232,7 +236,7 @@ export class AgreementSession {
       if (error.code.startsWith('Storage') || hasCode(error, TEMPORARY)) return this.close(error.code, error.message);
       await this.#reply(call, failureOf(error));
     }
-    // Aborting costs time, and only `#authorize` needs it here.
+    // Aborting costs time. A finished call needs it only to stop following the rights in its space (`#authorize`).
     this.#end(call, this.#space !== undefined && call.class !== 'request');
   }
 
