@@ -1,6 +1,6 @@
 /**
- * Chooses what to restore from directories of backups: the newest good chain of each member (history/backup-directory.ts). Members may
- * share a directory, and files may have any name, because the headers link them.
+ * Chooses what to restore from directories of backups: the newest good chain of each member (backup-directory.ts).
+ * Members may share a directory, and files may have any name, because the headers link them.
  *
  * A member that a newer backup lists as removed is left out. Its files may be from before an earlier restore, and hold
  * changes that this restore was meant to undo.
@@ -137,7 +137,7 @@ async function describe(path: string): Promise<Listed[]> {
     return [{ ...common, owner: node.slice(0, 8), orderMs: createdMs, link }];
   } catch (error) {
     if (!(error instanceof HearsayError)) throw error;
-    // Copying changes a file's time.
+    // The header is unreadable. The time in the name is preferred to the file's own, which changes when it is copied.
     return [{ ...common, owner, orderMs: owner === '' ? mtimeMs : timeInName(path), link: error }];
   }
 }

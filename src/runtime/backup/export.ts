@@ -10,7 +10,7 @@
  *
  * On a member, the contents of a file precede its description (file-items.ts).
  *
- * A store loads this file on first use.
+ * A store loads this file on first use, with a dynamic import.
  */
 import { documentsAt } from '../../../crdts/documents/chunk-path.ts';
 import { copyFilter, deadlineFinder, type Read } from '../../../crdts/deadlines/deadline.ts';
@@ -142,7 +142,7 @@ export function* shownItems(
     }
 }
 
-/** Makes one item of each stock, however many generations are open. */
+/** Makes one item of each stock, however many generations are open. Each open one has a flag (stock-path.ts). */
 class Stocks {
   /** The flags of the stocks whose amounts cannot be read. */
   readonly corrupt: Path[] = [];

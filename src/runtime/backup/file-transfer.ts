@@ -1,6 +1,8 @@
 /**
  * Brings files into and out of one space of a member, for the HTTP API, exports, imports and moves. It stores contents
- * with the same requests as a leaf (src/core/protocol/files.ts), so a file appears whole or not at all.
+ * with the same requests as a leaf (src/core/protocol/files.ts), so a file appears whole or not at all. A key
+ * *describes* a file if its register holds that file's description. A *loser* is a file among the register's losing
+ * concurrent values. The sweeper (src/runtime/files/sweeper.ts) frees the contents that no key describes.
  */
 import { randomBytes } from 'node:crypto';
 import { tmpdir } from 'node:os';
@@ -168,7 +170,7 @@ export class FileTransfer {
     }
   }
 
-  /** A member commits each copy only once. */
+  /** A repeated `commit` of a blob writes nothing. So contents that are left from before a delete need a `restore`. */
   async #restore(id: ContentsId, description: FileDescription): Promise<boolean> {
     if (storedContents(this.records, id.key, description) === undefined) return false;
     const storedMs = Math.max(Date.now(), description.storedMs + 1);

@@ -36,7 +36,7 @@ const BACKUP_VERSION = 2;
 const MAGIC = 'hearsay backup ';
 const END_MARK = 'end\n';
 
-/** The name of a scheduled backup (history/backup-directory.ts). The groups are the node, the sequence number and the backup's id. */
+/** The name of a scheduled backup (backup-directory.ts). The groups are the node, the sequence number and the id. */
 export const SCHEDULED_NAME =
   /^hearsay-([0-9a-f]{8})-(\d{6,15})-\d{8}T\d{6}Z-([0-9a-f]{8})\.(?:full|incremental)\.backup$/;
 
@@ -69,6 +69,7 @@ export interface HeaderSpaces extends BackupSpaces {
   readonly sums: string;
 }
 
+/** It is stored as JSON, like `BackupClocks` and `BackupEnd`, so the names of the fields are part of the format. */
 export interface BackupHeader extends BackupClocks {
   /** The id of this backup, as 32 hexadecimal digits. */
   readonly id: string;
@@ -98,6 +99,10 @@ export interface BackupHeader extends BackupClocks {
   readonly unheard?: readonly UnheardMember[] | undefined;
 }
 
+/**
+ * The keys in which a leaf records changes of its interests (src/core/replica/leaves/holding.ts). A header stores their
+ * values by position, so the order is part of the format.
+ */
 export const HOLDING_KEYS: readonly Key[] = ['h\0\0', EARLIER_CLOCKS_KEY, 'h\0\0E'];
 
 /** The dots that the store holds between the index keys `from` (inclusive) and `to` (exclusive). */
@@ -126,6 +131,7 @@ export type BackupPiece =
   | { readonly type: 'space'; readonly name: string; readonly clocks: BackupClocks | null }
   | { readonly type: 'last' };
 
+/** A piece's type byte is its index here, so new types go at the end. */
 const TYPES = ['header', 'records', 'alive', 'end', 'space', 'last'] as const;
 
 const versionOf = ({ spaces }: BackupHeader): number => (spaces === undefined ? 1 : 2);
@@ -407,6 +413,7 @@ export interface BackupSince {
 export const isSameScope = (a: BackupSince['spaces'], b: BackupSince['spaces']): boolean =>
   (a?.scope ?? 'node') === (b?.scope ?? 'node') && a?.name === b?.name;
 
+/** `encodeSince` sends a scope as its index here, so new scopes go at the end. */
 const SCOPES = ['node', 'cluster', 'space'] as const;
 
 /** Encodes it as text for use in a request. */

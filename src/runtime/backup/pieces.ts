@@ -166,7 +166,10 @@ function* allRecords(engine: Engine, tally: Tally): Generator<BackupPiece | null
   yield piece.take();
 }
 
-/** A record with several new events is written once for each step that finds one of them, unless it is wide. */
+/**
+ * A record with several new events is written once for each step that finds one of them. A *wide* record, which has
+ * many dots (`isWide`), is written only once, because repeating it would cost too much.
+ */
 function* changedRecords(engine: Engine, ahead: Clock, tally: Tally): Generator<BackupPiece | null> {
   const wide = new Set<Path>();
   while (!ahead.isEmpty) {

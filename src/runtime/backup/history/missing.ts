@@ -6,6 +6,8 @@
  *
  * The edits are those of an undo (crdts/records/restore.ts). A restored value loses to any concurrent write, and a restored counter
  * names the additions that it brings back. So two members may restore the same record.
+ *
+ * A counter's additions are compared as *spans* of its *chains*. crdts/types/counter-undo.ts explains both.
  */
 import { toByteString } from '../../../../crdts/encoding/bytes.ts';
 import { isNewer } from '../../../../crdts/deadlines/deadline.ts';
@@ -43,7 +45,7 @@ export function recordsOf(
 
 export const idPathOf = (key: Path): Path => key + TYPE_BYTES.map + ID_SUFFIX;
 
-/** `leftover` is what a write has left of a row that was deleted, or what a purge has. */
+/** A `leftover` has internal fields of a row but no `id`. A purge leaves that, and so does a write to a deleted row. */
 export function kindOf(key: Path, read: Read): 'row' | 'leftover' | 'plain' {
   const id = registerValue(read(idPathOf(key)), 0);
   if (typeof id === 'string' && nameAt(key, 0).endsWith(`/${id}`)) return 'row';
@@ -51,7 +53,11 @@ export function kindOf(key: Path, read: Read): 'row' | 'leftover' | 'plain' {
   return id === undefined && remains.some((path) => isPresent(path, read(path), 0)) ? 'leftover' : 'plain';
 }
 
-/** A purged row returns to the trash. A row that exists must not, and members would delete the children of a row with the flag. */
+/**
+ * Whether restoring this record would delete a row. The purge flag is never restored, because members would delete the
+ * children of a row that has it. So a purged row returns to the trash. The trash field is restored only if the row
+ * `isMissing`, because a row that exists must not move to the trash.
+ */
 function wouldDelete(path: Path, isMissing: boolean): boolean {
   const map = keyPrefixOf(path) + TYPE_BYTES.map;
   return path === map + PURGED_SUFFIX || (!isMissing && path === map + TRASHED_SUFFIX);

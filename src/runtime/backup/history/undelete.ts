@@ -55,6 +55,7 @@ const KEYS_LISTED = 20;
 const EARLIER_LISTED = 10;
 const RECORD_TTL_MS = 365 * 86_400_000;
 
+// These paths and the fields of `LastUndelete` are stored, and members of other releases read them.
 const systemPath = (kind: string, name: Path): Path => `${MOVE_NOTES}${kind}${hashOf(name).toString('hex', 0, 16)}`;
 const markOf = (key: Path): Path => systemPath('bk', key);
 const lastUndeletePathOf = (start: Path): Path => systemPath('bp', start);
@@ -71,7 +72,10 @@ function liveOf({ node }: FileTransfer): RecordReader {
 const hasDeadline = (records: RecordReader, key: Path): boolean =>
   (deadlineOf((each) => records.entries(each), key)?.atMs ?? 0) > Date.now();
 
-/** A mark holds its time. A later backup has only a part of the key, and cannot complete it. */
+/**
+ * A mark's value is the time at which it was written. It counts only for earlier backups, because a later one has only
+ * a part of the key, and cannot complete it.
+ */
 const isMarked = (live: RecordReader, key: Path, { createdMs }: KeptBackup): boolean =>
   Number(registerValue(live.entries(markOf(key)), Date.now()) ?? -1) > createdMs;
 
