@@ -18,9 +18,12 @@ import { type CallOptions, checkLabel, checkTtl } from './arguments.ts';
 import { Hold } from './hold.ts';
 import type { AgreedReadOptions } from './key.ts';
 
-/** Two thirds of it outlast an election. After a holder crashes, others wait this long. */
+/**
+ * The default duration. A lease is renewed after a third of it, and the rest must outlast an election. After a lease
+ * holder crashes, others wait this long.
+ */
 const TTL_MS = 10_000;
-/** More grants than this that expire on their way mean that the duration is too short for the network. */
+/** If this many grants expire on their way, the duration is too short for the network, and the call fails. */
 const LATE_GRANTS_MAX = 3;
 
 export interface LeaseOptions {

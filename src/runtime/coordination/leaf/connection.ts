@@ -21,7 +21,7 @@ export const TICK_MS = 500;
 const IDLE_TICKS = 60;
 /** A leaf that only waits or watches pings after it has sent nothing for this long. With an open request, it pings at once. */
 const QUIET_MS = 10_000;
-/** The most bytes of unanswered calls. It is a quarter of the transport's send buffer. */
+/** Further requests wait while the unanswered ones have this many bytes: a quarter of the transport's send buffer. */
 const SENT_BYTES_MAX = 256 * 1024;
 
 export interface AgreementConnectionParts extends MemberDialParts {
@@ -52,7 +52,10 @@ interface Call {
 }
 
 export class AgreementConnection {
-  /** The scope of request ids, or undefined until the member has greeted. */
+  /**
+   * The namespace of request ids that the member derives from the token (src/runtime/agreement/session.ts), or
+   * undefined until the member has greeted.
+   */
   scope: string | undefined;
   readonly tokenId: unknown;
   readonly #parts: AgreementConnectionParts;

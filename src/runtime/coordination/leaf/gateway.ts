@@ -1,4 +1,8 @@
-/** The gateway of a leaf, or of one tab of a page. It connects to a member on first use. */
+/**
+ * The `Gateway` (src/runtime/coordination/gateway.ts) of a leaf, or of one tab of a page. It connects to a member on
+ * first use. A *following* keeps one range of rows current in the view (following.ts, views.ts). A *scope* is the
+ * namespace in which a member recognizes request ids: the leaf's user, or else its token.
+ */
 import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { changesBetween } from '../../../core/agreement/table-rows.ts';
 import { checkRange } from '../../../core/protocol/agreement-check.ts';

@@ -34,7 +34,10 @@ export interface LeafConnectivity {
 /** A silent member is given up after 2 s. Repeated timeouts double that, so that a slow network still works. */
 const TIMEOUT_TICKS_MIN = 4;
 const TIMEOUT_TICKS_MAX = 64;
-/** A member that has failed is avoided for this long. The patience returns to its minimum after a connection this old. */
+/**
+ * A member that has failed is avoided for this long. The timeout and the pause return to their minimums when a
+ * connection ends that has outlasted its timeout by this much.
+ */
 const AVOID_MS = 10_000;
 /** The pause before a member that has failed is dialled again doubles between these. */
 const PAUSE_MS_MIN = 50;
@@ -111,7 +114,7 @@ export class Members {
     for (;;) {
       signal.throwIfAborted();
       if (this.#closed !== undefined) throw this.#closed;
-      // The renewal of a token is not an event.
+      // No `status` event reports the renewal of a token, so an old status is read again.
       if (this.timers.now() - this.#connectivityMs > TICK_MS) this.update();
       const pauseMs = this.#current === undefined ? this.#connect() : Infinity;
       if (this.#current?.connection.scope !== undefined) return this.#current.connection;

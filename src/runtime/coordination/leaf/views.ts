@@ -31,6 +31,7 @@ interface Entry extends ViewedRows {
   readonly bytes: number;
 }
 
+/** This is also the range's key in `ViewStorage`. Later releases and other tabs read it, and the value of `encode`. */
 export const rangeKeyOf = ({ kind, name, isPrefix }: RowRange): string =>
   `${kind[0]}${isPrefix === true ? '*' : '='}${name}`;
 
