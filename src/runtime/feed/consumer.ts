@@ -1,6 +1,8 @@
 /**
  * The feed that an app iterates over, in a store or a client. It opens a session, and a new one whenever that ends, so the
  * loop outlasts outages. A batch belongs to its session: once that has ended, its `ack` resolves with false.
+ *
+ * A feed has one consumer at a time. A *standby* is a consumer that waits for the feed while another has it.
  */
 import { hasCode, HearsayError } from '../../../crdts/errors/error.ts';
 import type { FeedChange } from '../../core/feed/change.ts';
@@ -133,7 +135,7 @@ class Consumer implements Feed<FeedChange | RowChange<unknown>> {
           throw error;
         }
         const cause = this.#pace.interrupted(error) ?? error;
-        // A consumer with its own position advances without an acknowledgement.
+        // A stuck consumer (pace.ts) would get the same batch for ever, unless it advances by its own position.
         if (this.#pace.isStuck && this.#options.from === undefined) {
           await this.close();
           throw cause;
@@ -155,7 +157,8 @@ class Consumer implements Feed<FeedChange | RowChange<unknown>> {
     const { from, ifAvailable } = this.#options;
     let session: FeedSession | undefined;
     if (typeof from !== 'function') session = await this.#open({ ...this.#options, from, signal });
-    // A standby cannot wait in line, because its position would be outdated by then.
+    // With a `from` function, a standby polls and reads its position for each attempt. If it waited for the lease, the
+    // active consumer would have advanced that position in the meantime.
     else
       while (session === undefined) {
         const options = { ...this.#options, from: (await from()) ?? null, ifAvailable: true, signal };

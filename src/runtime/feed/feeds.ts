@@ -1,4 +1,7 @@
-/** A member's feeds: opens sessions on them, and lists and deletes them. */
+/**
+ * A member's feeds: opens sessions on them, and lists and deletes them. A feed's *head* is its stored status, and a
+ * *mark* says how far one space has been delivered (src/core/feed/marks.ts). docs/internals/FEED.md has the design.
+ */
 import { encodeUtf8 } from '../../../crdts/encoding/bytes.ts';
 import { hasCode, HearsayError } from '../../../crdts/errors/error.ts';
 import { keyRange } from '../../../crdts/encoding/path.ts';
@@ -61,7 +64,7 @@ export class Feeds implements FeedGateway, FeedsOperator {
     try {
       await unlessAborted(this.#member.home.refresh(), signal);
       if (this.#headOf(name)?.isReserved === true) await this.#outwaitEarlierRun(signal);
-      // A standby may have waited for days.
+      // Check again, because the wait for the lease may have taken days.
       const areSpacesOn = scope.spaces !== null && (await this.#areSpacesOn(scope, signal));
       const stored = this.#continued(name, scope, position);
       const head = stored ?? (await this.#begin(name, scope, lease));
@@ -108,7 +111,10 @@ export class Feeds implements FeedGateway, FeedsOperator {
     throw new HearsayError('FeedInUse', `The feed ${JSON.stringify(name)} has a consumer. Stop it first.`, { name });
   }
 
-  /** A member without agreement has no lease that outlasts its restart, but its promise to a remote consumer does. */
+  /**
+   * Without agreement, a feed's lease ends when the member restarts. But the earlier run may have guaranteed the feed
+   * to a remote consumer (`Session.reserve`), so a new session waits until that guarantee must have ended.
+   */
   async #outwaitEarlierRun(signal: AbortSignal | undefined): Promise<void> {
     const { environment } = this.#member;
     const leftMs = Math.ceil(this.#startedMs + RESERVED_MS_MAX - environment.now().monoMs);

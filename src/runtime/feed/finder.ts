@@ -8,6 +8,11 @@
  * changed one costs the rows of its slot: a thousandth of the directory.
  *
  * Whatever fails in a slot, the slot is listed again after a pause. That is the only retry.
+ *
+ * The *directory* has one *row* per space, with a *digest* of its state. A slot's *sum* is the XOR of those digests
+ * (src/core/spaces/directory.ts). A *mark* says how far a space has been delivered (src/core/feed/marks.ts). A *sweep*
+ * compares all sums, and to *list* a slot is to read its rows. The listing of a space, in `Found`, is something else:
+ * the delivery of all its keys (src/runtime/feed/session.ts).
  */
 import { Clock } from '../../../crdts/causality/clock.ts';
 import { HearsayError } from '../../../crdts/errors/error.ts';
@@ -170,7 +175,7 @@ export class Finder {
       const mark = marks.get(space);
       marks.delete(space);
       if (!space.startsWith(prefix) || digest === mark?.digest || (isDeleted && mark?.isDeleted === true)) continue;
-      // ⚑ feed-written: this holds for a deletion too.
+      // ⚑ feed-written: a deletion, too, is delivered only when a write quorum has it.
       if (isDeleted && !isWritten) note(this.#paused, slot, sinceMs);
       else if (isDeleted) {
         const updates = progress.setMark(slot, space, deletionMark(digest as bigint));

@@ -5,6 +5,9 @@
  *
  * ⚑ feed-order: an update is stored only when every change before it is acknowledged. An entry without changes needs no
  * batch of its own. It joins the last one, or is stored as soon as it comes first.
+ *
+ * A *change* is for the consumer. An *update* is a record of the feed's progress (src/runtime/feed/progress.ts): the
+ * *mark* that says how far one space has been delivered, or the sum of a slot.
  */
 import type { Path } from '../../../crdts/encoding/path.ts';
 import type { FeedChange } from '../../core/feed/change.ts';
