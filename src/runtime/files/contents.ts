@@ -1,6 +1,8 @@
 /**
- * Carries out file requests on a member, in one space, for leaves (files/session.ts) and for the member's own `hearsay/files`.
- * files/records.ts describes the records.
+ * Carries out file requests on a member, in one space, for leaves (src/runtime/files/session.ts) and for the member's
+ * own `hearsay/files`. src/core/protocol/files.ts defines the requests and a file's *description*.
+ * src/runtime/files/records.ts describes the stored records and a blob's *owner*. A user's *allowance* limits the
+ * contents that no key describes (allowance.ts).
  *
  * The member writes the description, after the last chunk. So no replica sees a file that is not completely stored,
  * and a member never has to wonder whether a description is still on its way from an offline leaf.
@@ -283,7 +285,10 @@ export class FileContents {
     return (this.#descriptionAt(key)?.storedMs ?? 0) > storedMs;
   }
 
-  /** Whether the upload is dropped: the writer of a later file had seen it, or neither writer knows conflicts. */
+  /**
+   * Whether the upload is dropped because the key has a later file: that is the same file, or its `replaces` lists this
+   * one (src/runtime/files/versions.ts). If the later file has no `replaces`, only an upload without one is dropped.
+   */
   #isReplaced({ key, file, replaces }: Upload, description: FileDescription): boolean {
     return this.#versionsAt(key)
       .filter(({ storedMs }) => storedMs > description.storedMs)
@@ -375,7 +380,7 @@ export class FileContents {
       throw invalid('The size does not match the contents.');
   }
 
-  /** The member writes the description, and notes whose it is (cluster/authors.ts). */
+  /** The member writes the description, and notes whose it is (src/core/cluster/authors.ts). */
   #describe(id: Upload, describe: Edit, { size, storedMs }: FileDescription, asker: Asker): Promise<void> {
     const blob = this.#ownBlob(id);
     const { replaces } = id;

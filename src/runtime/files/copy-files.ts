@@ -6,7 +6,8 @@
  * the holders have all its events, and the tag goes with it. From then on nothing can continue or restore those uploads,
  * not even this member if it gets the space again. The first ready holder then frees them, after a poll (poll.ts).
  *
- * A copy sweeps only when core/spaces/file-work.ts says so. Without files it has no timer.
+ * A copy sweeps only when src/core/spaces/file-work.ts says so. Without files it has no timer. *Ready* is a state of a
+ * holder (holder-list.ts).
  */
 import { randomBytes } from 'node:crypto';
 import { toByteString } from '../../../crdts/encoding/bytes.ts';
