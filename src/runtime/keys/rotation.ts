@@ -127,6 +127,7 @@ export class KeyRotation {
       throw refused('The old key is still needed. "hearsay key status" shows by whom.');
     const step = nextStep(ringsOf(replies), true);
     if (step?.type !== 'retire') return status;
+    // A link stays open under the new key only if both of its ends report its handshake hash (key-connections.ts).
     const seen = new Set<string>();
     const all = answersOf(replies).flatMap(({ hashes }) => [...new Set(hashes)]);
     const twice = new Set(all.filter((hash) => seen.has(hash) || !seen.add(hash)));
@@ -201,7 +202,7 @@ export class KeyRotation {
     return { phase, key, members, lockedOut };
   }
 
-  /** Adds a member's pages to `uses`. The member counts as silent if one of them fails. */
+  /** Adds the token uses that a member has seen (token-uses.ts). It counts as silent if one result page fails. */
   async #readUses(reply: Reply, uses: TokenUse[]): Promise<Reply> {
     let usesAfter: string | undefined = reply.answer && '';
     for (let count = 0; usesAfter !== undefined && count < PAGES_MAX; count++) {
