@@ -29,7 +29,7 @@ import { type Node, now } from '../node/node.ts';
 import type { Config, TokenFunction } from '../options/options.ts';
 import { isJwtRefusal, redeemJwt } from './redeem-jwt.ts';
 
-/** In the key space of a leaf's own state (sync/key-spaces.ts). Versions that do not know this key ignore it. */
+/** In the key space of a leaf's own state (key-spaces.ts). Versions that do not know this key ignore it. */
 const KEY = 'h\0\0t';
 
 /** The pause after a call doubles between these, until a token works. Up to half of it is taken off at random. */
@@ -72,13 +72,14 @@ export interface SignInStatus {
   readonly write: readonly string[];
 }
 
+/** It is stored as JSON under `KEY`, so its field names and those of `Exchanges` must not change. */
 interface Saved {
   readonly user?: string | undefined;
   readonly claims?: TokenClaims | undefined;
   readonly exchanges?: Exchanges | undefined;
 }
 
-/** The links from the token with this id to its successors. */
+/** The encrypted successors of the token with this id. exchanged-tokens.ts calls them *links*. */
 interface Exchanges {
   readonly id: string;
   readonly links: readonly string[];
@@ -334,7 +335,7 @@ export class SignIn {
   }
 
   #take(token: Token | null): void {
-    // The event `online` has already passed.
+    // The null may be due to being offline (`#wasOffline`). The `online` event has passed and will not retry, so do it.
     if (token === null && this.#wasOffline && !isOffline()) return this.#callIn(0);
     this.#wasOffline ||= isOffline();
     const user = token?.claims.user ?? this.#user;

@@ -43,7 +43,10 @@ const PER_USER = { burst: 60, perSecond: 2 } as const;
 const USERS_MAX = 10_000;
 /** A longer name or address is left out of the default claims, so that it cannot make the token too large. */
 const CLAIM_CHARS_MAX = 256;
-/** The keys of the provider whose users are named by `sub` alone. */
+/**
+ * The keys of the provider whose users are named by `sub` alone. Other providers' files are named by `hashOf` their
+ * issuer. Existing data directories have these names, so they must not change.
+ */
 const KEYS_FILE = 'oidc-keys.json';
 
 export interface ExchangeParts {
@@ -81,7 +84,7 @@ export class OidcExchange {
       );
   }
 
-  /** What precedes `sub` in the ids of a provider's users. */
+  /** What precedes `sub` in the ids of a provider's users. Apps and devices store those ids, so it must not change. */
   #prefixOf({ issuer, keepUserIds }: OidcOptions): string {
     return this.#isList && keepUserIds !== true ? `${issuer}#` : '';
   }

@@ -1,6 +1,6 @@
 /**
  * Verifies a provider's JWT: an ID token (OpenID Connect Core 1.0, section 3.1.3.7) or an access token (RFC 9068,
- * section 4), with the precautions of RFC 8725. Every refusal names its check in `facts.check`.
+ * section 4), with the precautions of RFC 8725. Every refusal names its check in `facts.check`. Those names are public.
  *
  * Only signatures with a public key are accepted. A key or key URL in the token's own header is ignored.
  *
@@ -43,7 +43,7 @@ const CHECKS: JWTVerifyOptions = {
   algorithms: ALGORITHMS,
   requiredClaims: ['sub', 'exp'],
   clockTolerance: SKEW_MS / 1_000,
-  // The revocation of a user is kept only for a little longer.
+  // A user's revocation expires soon after this time (revocations.ts). An older JWT could then be exchanged again.
   maxTokenAge: USER_TOKEN_MS_MAX / 1_000,
 };
 
