@@ -30,7 +30,7 @@ import { type Attempt, IDLE, isDoubtful, type Target } from './target.ts';
  */
 export const DIALS_MAX = 32;
 
-/** How many of those may go to doubtful members. The rest are reserved for nodes that are known to exist. */
+/** How many of those may go to doubtful members (choice.ts). The rest are kept for nodes that are known to exist. */
 export const DOUBTFUL_DIALS_MAX = 24;
 
 /**

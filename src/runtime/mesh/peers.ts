@@ -124,7 +124,10 @@ export class Peers implements Network {
     this.#keepCluster();
   }
 
-  /** The leaves of a sole member would be stranded if it took the cluster id that a new member derives from the new key. */
+  /**
+   * After a change of key, makes this node keep its cluster id. A new member derives another id from the new key. If a
+   * sole member adopted that, its leaves would belong to another cluster.
+   */
   #keepCluster(): void {
     const hasSwitched = (this.#config.keyring?.sinceMs ?? 0) > 0;
     if (hasSwitched && this.#node.cluster !== null) this.#node.subject().identity.isRekeyed = true;
