@@ -230,7 +230,7 @@ class Step {
   async moveStocks(range: { start: Path; end: Path }): Promise<number> {
     if (this.#stocks.length === 0) return 0;
     const [source, target, { hosts, signal }] = [this.#source, this.#target, this.#options];
-    // The waits have their default limit, so that they end before the claim does.
+    // The waits ignore the caller's `timeoutMs`, so that they end before the claim of `alone` expires (`CLAIM_MS`).
     const quorum = { copies: 'quorum', signal } as const;
     return alone(target, this.#options, async () => {
       await source.node.quorum.pull(range, quorum);
@@ -315,6 +315,7 @@ class Step {
   }
 }
 
+/** The prefix of the claims that `alone` stores in the target. Holders of all releases must use the same one. */
 const CLAIMS: Path = `${MOVE_NOTES}c`;
 /** How long the claim of a holder that has crashed blocks the others. It is used for half of that, to allow for clock skew. */
 const CLAIM_MS = 60_000;

@@ -10,7 +10,11 @@
  * A counter's receipt stays. Any other stays while the source has the record, because an interrupted move may be resumed at any
  * time. It expires `RECEIPT_MS` after the record has left the source, and any difference is then a conflict.
  *
- * A copy keeps its rank (crdts/causality/timestamp.ts). A default gives way to any value on the other side, without a conflict.
+ * A later release may resume a move, so a receipt's path, its value and the digests in both must not change.
+ * crdts/types/counter.ts explains a counter's chains.
+ *
+ * A copy keeps its rank (crdts/causality/timestamp.ts). A default gives way to any value on the other side, without a
+ * conflict.
  */
 import { toByteString, Writer } from '../../../crdts/encoding/bytes.ts';
 import { documentsAt } from '../../../crdts/documents/chunk-path.ts';

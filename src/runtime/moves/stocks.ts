@@ -1,6 +1,7 @@
 /**
- * Moves stocks for move.ts. A copy would leave the shares with their holders, who could go on selling. So the amount is
- * first spent in the source, by giving it to a *carrier*: a holder that no replica is, named after the destination.
+ * Moves stocks for move.ts. A copy would leave the shares with their shareholders, who could go on selling. So the
+ * amount is first spent in the source, by giving it to a *carrier*: a shareholder that is not a replica. Its name is a
+ * hash of the source and the destination. That name and the path of the receipts are stored, and must not change.
  *
  *     gather all shares here ─▶ give them to the carrier ─▶ wait for a quorum of the source
  *       ─▶ add to the target, with a receipt ─▶ wait for a quorum of the target ─▶ the carrier takes all; close the stock
@@ -48,7 +49,7 @@ export interface StockHosts {
   };
 }
 
-/** The move of one generation. `record` is its flag. Each method reads the spaces anew. */
+/** The move of one generation of a stock (stock-ledger.ts). `record` is its flag. Each method reads the spaces anew. */
 export class StockMove {
   readonly record: SourceRecord;
   readonly #hosts: StockHosts;
