@@ -2,7 +2,7 @@
  * Tracks which of a leaf's writes have reached a member, and when the leaf was last connected to one. `status().leaf` reports
  * both. leaves/unsent-writes.ts and leaves/last-contact.ts store them, and this file decides when they are updated and committed.
  *
- * On a member it stores nothing, and counts only the large removals that are in progress.
+ * On a member it stores nothing, and counts only the large removals (pending-removals.ts) that are in progress.
  */
 import { Clock } from '../../../crdts/causality/clock.ts';
 import type { Actor, Dot } from '../../../crdts/causality/dot.ts';
@@ -28,7 +28,10 @@ export interface DeliveryParts {
 }
 
 export class Delivery {
-  /** Set while a leaf keeps a space of which the cluster has lost an unknown part. That counts as one unsent write. */
+  /**
+   * Set while members turn a leaf away from a space because they lack events that it has (history-check.ts). The leaf
+   * keeps the space, which counts as one unsent write.
+   */
   isTurnedAway = false;
   readonly #node: DeliveryParts['node'];
   readonly #storage: Storage;

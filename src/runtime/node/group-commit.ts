@@ -26,7 +26,7 @@ export interface Follower {
   settled(error?: HearsayError): void;
 }
 
-/** Returns a promise like `wait` that rejects early if the storage stalls. */
+/** Returns a promise like `wait` that rejects early if the storage stalls (stall.ts). */
 export type WaitLimit = <Result>(wait: Promise<Result>) => Promise<Result>;
 
 /**

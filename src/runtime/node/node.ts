@@ -13,6 +13,8 @@
  * This file is the loop and its states. The connections are in links.ts, the plain reads in replica-view.ts, a full disk in
  * full-disk.ts, and the count of a leaf's unsent writes in delivery.ts.
  *
+ * A *stall* is not a failure: the storage cannot commit for now, as on a full disk, and retries (stall.ts).
+ *
  * Invariants: the replica's effects run in order. The state only moves forward: open, closing, failed, closed.
  */
 import type { Effect, LinkId, Now, PeerState, PresenceUpdate } from '../../core/protocol/terms.ts';
@@ -232,7 +234,10 @@ export class Node extends ReplicaView {
     return write.settle(this.#commits.open, dots);
   }
 
-  /** Exempts this final turn's writes from the `Overloaded` limit, and from the margin of free space. */
+  /**
+   * Exempts all further writes from the `Overloaded` limit, and from the margin of free space. Call it only just before
+   * the store emits `closing`, so that the last writes of its listeners are not refused.
+   */
   liftOverloadLimit(): void {
     this.#isOverloadLimitLifted = true;
   }

@@ -1,8 +1,12 @@
 /**
  * Requests that wait for other members: quorum writes, quorum reads and session catch-up.
  *
- * The replica sends the requests and counts the answers (quorum/requests.ts). This file gives each request a promise, a
- * deadline and an error that names the members that did not answer.
+ * The replica sends the requests and counts the answers (src/core/quorum/requests.ts). This file gives each request a
+ * promise, a deadline and an error that names the members that did not answer.
+ *
+ * A write *skips* an edit that would change nothing, such as the delete of a record that is deleted already. It then
+ * *relies on* the earlier events that made the record so. Its quorum must cover those too, or it would confirm a state
+ * that only this node has.
  *
  * Invariant: an error never undoes a write. A write that misses its quorum stays and continues to replicate.
  * A leaf's write that is refused or withheld fails with another code, because no member has it.
