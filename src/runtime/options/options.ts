@@ -1,6 +1,6 @@
 /**
  * The options of `open`, and the validation that all platforms share. config.ts validates the remaining options for
- * Node, and browser/config.ts for browsers.
+ * Node, and src/browser/config.ts for browsers.
  */
 import { PATH_BYTES_MAX } from '../../../crdts/encoding/path.ts';
 import { type DETECTOR_PRESETS, type DetectorOptions, detectorOptions } from '../../core/cluster/detector.ts';
@@ -307,6 +307,10 @@ export interface ListenConfig {
   readonly redis: number | null;
 }
 
+/**
+ * It lacks some options that only members have, such as `validate` and `spaces`. src/api/store/open-in.ts removes and
+ * checks those first, so that web pages do not load the code for them.
+ */
 const OPTION_NAMES: readonly string[] = [
   'dir',
   'storage',
@@ -467,6 +471,7 @@ const PACE_MIN: Readonly<Record<keyof Pace, number>> = {
   expiryGraceMs: 0,
   scrubMs: 10,
 };
+/** The default of `silenceMs`. It must equal the one in src/core/replica/components.ts. */
 const SILENCE_MS = 15_000;
 /** A link must survive one lost heartbeat. */
 const SILENCE_HEARTBEATS_MIN = 2.5;
