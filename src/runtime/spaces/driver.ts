@@ -8,6 +8,8 @@
  *
  * If the machine throws, its half-applied writes are in that storage, so the whole store fails. The replica of a copy
  * has its own buffer and fails alone.
+ *
+ * A *lane* carries the messages of spaces on a link between two members (src/runtime/mesh/lanes.ts).
  */
 import { randomBytes } from 'node:crypto';
 import { HearsayError } from '../../../crdts/errors/error.ts';
@@ -103,6 +105,7 @@ export class Driver {
   commit(): Promise<void> {
     if (this.#isEnded || !this.machine.isDirty) return this.#committed;
     const { batch, isForced } = this.machine.closeBatch();
+    // The node does not know of the machine's writes to its storage. Without this call, `flush` might commit nothing.
     this.#node.keepAll(() => {});
     const committed = (this.#committed = this.#node.flush());
     // ⚑ list-durable: a holder list is fsynced under any durability, and later batches wait for that.
@@ -134,7 +137,7 @@ export class Driver {
     }
   }
 
-  /** The store then calls `end`. */
+  /** Fails the node of the default space, and with it the store. The store then calls `end`. */
   #fail(cause: unknown): void {
     this.#node.run(() => {
       throw cause;

@@ -1,4 +1,10 @@
-/** A member's spaces, as the store, the HTTP API and the servers for leaves use them. running-spaces.ts runs them. */
+/**
+ * A member's spaces, as the store, the HTTP API and the servers for leaves use them. running-spaces.ts runs them.
+ *
+ * The *machine* is the state machine `Spaces` (src/core/spaces/spaces.ts), which driver.ts runs. A *pin* keeps a space
+ * loaded. `#pin` also takes *room* for it: one of the limited number of open spaces, which users share
+ * (open-spaces.ts).
+ */
 import { setMaxListeners } from 'node:events';
 import type { Clock } from '../../../crdts/causality/clock.ts';
 import { PATHS_END } from '../../../crdts/engine/engine.ts';
@@ -416,7 +422,8 @@ export class MemberSpaces<Handle = unknown> implements SpacesOperator {
     timeoutMs: number,
     signal: AbortSignal | undefined,
   ): Promise<BorrowedCopy> {
-    // This wait takes no signal, because a loan that nobody receives would never be returned.
+    // A *loan* is a borrowed copy, which stays pinned until it is released (src/core/spaces/quorum-reads.ts). This wait
+    // takes no signal, because a loan that nobody receives would never be released.
     const borrowed = await this.running.ask<BorrowedCopy>(driver, (machine, at, done) =>
       machine.borrow(name, timeoutMs, at, done),
     );
@@ -463,7 +470,7 @@ export class MemberSpaces<Handle = unknown> implements SpacesOperator {
    * either step fails, this member takes its slots back. Returns undefined if there is nothing to hand over.
    */
   leave(options: SpacesWait, leave: (options: SpacesWait) => Promise<void>): Promise<void> | undefined {
-    // A member that learns of spaces while it is leaving is no candidate, and so gets no slot.
+    // A member that learns of spaces while it is leaving is no candidate for placement, and so gets no slot.
     const driver = this.running.driver;
     if (driver === undefined || (this.copies === null && driver.machine.local().stored === 0)) return undefined;
     return this.#leave(driver, options, leave);

@@ -4,6 +4,9 @@
  *
  * The machine's code is imported when spaces are enabled here or a peer speaks of them, so a cluster without spaces pays
  * nothing.
+ *
+ * A *lane* carries the messages of spaces on a link between two members (src/runtime/mesh/lanes.ts). The *settings* say
+ * that spaces are enabled, and with how many copies. `copies` is null until this member has them.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { HearsayError } from '../../../crdts/errors/error.ts';
@@ -27,6 +30,7 @@ import type { MemberSpacesOptions, NodeCopy, SpacesRuntime } from './contract.ts
 const LANE = { byte: SPACES_BYTE, flag: 'readsSpaces' } as const;
 /** Lane messages that may arrive while the runtime is imported. A peer sends 192 KiB before it needs an answer. */
 const EARLY_BYTES_MAX = 16 * 1024 * 1024;
+/** What each held message counts towards `EARLY_BYTES_MAX`, in addition to its length. */
 const MESSAGE_BYTES = 100;
 /** The default time for `enable` and for each read of a backup. */
 export const SLOW_TIMEOUT_MS = 30_000;
@@ -79,7 +83,7 @@ export class RunningSpaces {
     if (runtime === undefined) return;
     this.driver = this.#newDriver(runtime);
     const { identity, engine } = node.subject();
-    // An earlier release's restore does not write the key.
+    // A restore by an earlier release does not write `WAS_RESTORED`. So stored copies without settings count too.
     identity.hasRestoredSpaces =
       this.copies === null && (engine.store.get(WAS_RESTORED) !== undefined || this.driver.machine.local().stored > 0);
   }

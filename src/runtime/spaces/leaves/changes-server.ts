@@ -1,6 +1,7 @@
 /**
- * Tells a leaf when the spaces change that it keeps up to date (protocol/space-changes.ts). It loads no space. A member watches the
- * spaces that it holds, and opens one tunnel to a holder of each of the others.
+ * Tells a leaf when the spaces change that it keeps up to date. It loads no space. A member watches the spaces that it
+ * holds, and opens one tunnel to a holder of each of the others. src/core/protocol/space-changes.ts describes the
+ * messages, and the *version* of a space.
  *
  * A channel ends when the user's rights change. Holders are looked up once, so it lasts five minutes at most.
  */
@@ -80,10 +81,11 @@ class Watcher {
   /** Without `filter`, the channel is a tunnel from a member, which has checked the rights and chosen this holder. */
   async #start(bytes: Uint8Array, filter: Filter | null): Promise<void> {
     const names = (this.#names = decodeNames(bytes)).filter(isSpaceName);
-    // A tunnel delivers within a call to `Spaces`, which must return before it is called again. The wait ensures that.
     const { signal } = this.#ended;
     setMaxListeners(0, signal);
     const changed = (): void => this.#channel.close(ASK_AGAIN, "The user's rights have changed.");
+    // A tunnel delivers within a call to `Spaces`, which must return before it is called again. So this `await` is
+    // needed even without a filter.
     const allowed = await (filter?.(names, { signal, changed }) ?? everything(names));
     if (signal.aborted) return;
     this.#readable = allowed.prefixes;
@@ -131,7 +133,7 @@ class Watcher {
 
   note(name: string, version: string | null): void {
     this.#changed.set(name, version);
-    // The call may come from within `Spaces`.
+    // The call may come from within `Spaces`, which `#send` calls. So even the first message waits for a timer.
     this.#pause ??= setTimeout(() => this.#send(), TUNNEL_PAUSE_MS).unref();
   }
 
@@ -144,7 +146,8 @@ class Watcher {
     const versions = new Map<string, string>();
     for (const [name, given] of this.#changed) {
       const version = given ?? versionOf(this.#server.spaces, name);
-      // A device that may read more has to fetch the space again.
+      // The version includes the readable prefixes, because a device that may read more has to fetch the space again.
+      // Devices store the version, so a change of this formula makes each fetch these spaces once more.
       if (version !== undefined) versions.set(name, digestOf(JSON.stringify([version, this.#readable.get(name)])));
     }
     this.#changed.clear();

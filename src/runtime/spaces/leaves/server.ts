@@ -11,6 +11,9 @@
  * The member that the leaf has dialled decides its rights, and closes the connection when they change.
  *
  * Limits: the port limits the connections that it accepts. A holder also takes up to `connectionsMax` relayed leaves.
+ *
+ * The leaf's *request* and the holder's *answer* precede the hello (src/core/protocol/space-preamble.ts). The codes
+ * with which a connection is closed are transmitted, and leaves of all releases act on them.
  */
 import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { FairShare, userOf } from '../../../core/cluster/fair-share.ts';
@@ -166,7 +169,8 @@ export class SpaceLeafServer {
       }
     }
     if (readsAccess && !signal.aborted) connection.send(encodeAccess(access));
-    // A leaf of an earlier release goes by its token, and would sync nothing.
+    // A leaf of an earlier release does not set `readsAccess`, and takes its rights from its token. It would sync
+    // nothing in a space that only `authorize` grants, so it is refused.
     if (!readsAccess && access.isFromApp) throw spaceNotCovered(space);
     const { spaces: _, ...grant } = grantFrom(token, space, access);
     return { space, address, appVersion, store: storeNodeOf(connection), proof: { node: proven.node, grant } };
@@ -236,7 +240,8 @@ export class SpaceLeafServer {
       onMessage: () => {},
       onClose: (...values) => void (missed = values),
       close: (code, reason) => inner.close(code, reason),
-      // The answer is made just before the hello. The link closes when the list changes, so it has this list.
+      // The replica's first message is its hello, and the answer is made just before it. A link closes when the holder
+      // list changes, so the answer has the list under which this link was opened.
       send: (bytes) => {
         if (!isAnswered) isAnswered = this.#answer(inner, space);
         if (isAnswered) inner.send(bytes);

@@ -31,7 +31,10 @@ import { type Ending, type Preamble, spaceDial } from './dial.ts';
 import { KnownRights } from './known-rights.ts';
 import { SpareMembers } from './spare-members.ts';
 
-/** The latest answer, so that the leaf knows the holders when it starts. */
+/**
+ * A stored key, like the next one, so neither may change. It has the bytes of the latest answer of a holder
+ * (src/core/protocol/space-preamble.ts), so that the leaf knows the holders when it starts.
+ */
 const ANSWER_KEY = 'h\0\0l';
 /** Present from when the leaf is turned away (known-rights.ts) until it syncs again or gives up its rights. */
 const TURNED_AWAY_KEY = 'h\0\0st';
@@ -67,7 +70,7 @@ export class SpaceLeaf {
   #refusal: SpaceStatus['refusal'] = null;
   /** Undefined if the space uses the connections of a store, which knows all members. */
   #spares: SpareMembers | undefined;
-  /** Whether requests list the leaf's confirmed events. */
+  /** Whether requests list the leaf's confirmed events (src/core/spaces/confirmed-events.ts). */
   #listsEvents = false;
   #parts!: NetworkOptions;
   #network!: Network;

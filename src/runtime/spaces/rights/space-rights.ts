@@ -5,8 +5,9 @@
  *     the token covers the space ─▶ its rights
  *     otherwise, for a user      ─▶ a cached answer ─▶ or the app's `authorize` (questions.ts)
  *
- * An answer is dropped when its time is over, or when a `reauthorize` names it (reauthorizations.ts). If a connection
- * follows that answer, the member asks again at once.
+ * A *question* is a call of `authorize`, and an *answer* is its result. A connection *follows* an answer if it has
+ * passed a `Follow`, to be told when the answer changes. An answer is dropped when its time is over, or when a
+ * `reauthorize` names it (reauthorizations.ts). If a connection follows that answer, the member asks again at once.
  *
  * Invariants: a failure of the app, or its absence on this member (app-marker.ts), is never reported as a missing right.
  * An answer is not used if its question began before a `reauthorize` that this member knows of.
@@ -36,7 +37,10 @@ import { Reauthorizations } from './reauthorizations.ts';
 
 /** The cached answers that no connection follows, at about 600 bytes each. The least recently used one is dropped. */
 const ANSWERS_MAX = 50_000;
-/** "No right" is cached only briefly, so that a user who has just been added to a team gets in without a call. */
+/**
+ * "No right" is cached only briefly, so that a user who has just been added to a team gets in even if the app does not
+ * call `reauthorize`.
+ */
 const REFUSAL_MS_MAX = 2_000;
 /** How often a question is asked while calls of `reauthorize` keep overtaking its answer. */
 const TRIES_MAX = 5;
@@ -75,7 +79,10 @@ interface Answer {
 }
 
 export class SpaceRights {
-  /** Called when a `reauthorize` drops an answer that gave the user a right. A device may have that space closed. */
+  /**
+   * Called when a `reauthorize` drops an answer that gave the user a right. A device may have that space closed, and so
+   * has no connection that would end. doubt-server.ts tells it.
+   */
   onDoubt: (user: string) => void = () => {};
   /** Called with the spaces that were deleted, or that a `reauthorize` names for all users. Tokens may list them. */
   onSpacesDoubt: (spaces: readonly string[]) => void = () => {};
@@ -201,7 +208,7 @@ export class SpaceRights {
   #outdate(answer: Answer): void {
     answer.access = undefined;
     answer.isOvertaken = true;
-    // The followers learn of a failure.
+    // The rejection can be ignored, because `#notify` tells the followers of a failure.
     if (answer.followers.size > 0) this.#ask(answer, true).catch(() => {});
     this.#file(answer);
   }
