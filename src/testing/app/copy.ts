@@ -1,4 +1,11 @@
-/** One space on one device in `testApp`: the user's work in it, and the app's state while it is open. */
+/**
+ * One space on one device in `testApp`: the user's work in it, and the app's state while it is open.
+ *
+ * The *ledger* lists every batch that was written in the space (ledger.ts). laws.ts lists the laws by number. An id
+ * such as F133 names an entry of docs/reference/KNOWN-FAULTS.md.
+ *
+ * A `tab` is a process of the app (scheduler.ts). For a leaf in Node it is the only one, and has no `globals`.
+ */
 import type { Clock } from '../../../crdts/causality/clock.ts';
 import type { Engine } from '../../../crdts/engine/engine.ts';
 import { hasCode } from '../../../crdts/errors/error.ts';
@@ -38,6 +45,7 @@ export interface CopyParts {
   /** The tab that the user is in, or the process of a leaf in Node. */
   readonly tab: () => Process;
   readonly isOffline: () => boolean;
+  /** Adds `text` to the story that a failure shows, and counts the name `counted` (world.ts). */
   readonly note: (text: string | null, counted?: string) => void;
 }
 
@@ -158,7 +166,8 @@ export class Copy {
       throw violation(5, `The store acknowledged ${batch.name}, but no leader tab has written ${nameOf(lost.path)}.`);
     }
     this.#acknowledged.add(batch);
-    // A quorum hastens the sync, so some batches go without one.
+    // `checkReceipt` asks for a quorum, which makes the leaf send sooner. Every third batch is not checked, so that the
+    // ordinary timing is tested too.
     if (batch.number % 3 !== 0)
       this.#parts.note(null, `quorums ${await checkReceipt(batch, receipt, this.space.results)}`);
   }

@@ -1,4 +1,9 @@
-/** A device in `testApp`, from one user's sign-in to their sign-out: the app that runs on it, with a real leaf. */
+/**
+ * A device in `testApp`, from one user's sign-in to their sign-out: the app that runs on it, with a real leaf.
+ *
+ * A device has a *line*, which is its connection to the network (network.ts), and one `Copy` for each space (copy.ts).
+ * laws.ts lists the laws by number. An id such as F133 names an entry of docs/reference/KNOWN-FAULTS.md.
+ */
 import { HearsayError, hasCode } from '../../../crdts/errors/error.ts';
 import { Positions } from '../../../crdts/lists/positions.ts';
 import { withheldWrites } from '../../app/accounts/withheld.ts';
@@ -65,6 +70,7 @@ export interface DeviceParts {
   readonly issueToken: () => Promise<string>;
   /** Creates a process with a line. */
   readonly connect: () => Line;
+  /** Adds `text` to the story that a failure shows, and counts the name `counted` (world.ts). */
   readonly note: (text: string | null, counted?: string) => void;
 }
 
@@ -220,7 +226,8 @@ export class Device {
   async #startTab(index: number, version: Version): Promise<void> {
     const { scheduler, random } = this.line.process;
     const process = this.#browser ? new Process(scheduler, Random.of(random.int(2 ** 32))) : this.line.process;
-    // A new page cannot tell storage that is away from storage that is denied.
+    // A new page cannot tell storage that is away (indexeddb.ts) from storage that the browser denies. So no tab starts
+    // during that fault.
     await this.#storageBack();
     for (const { tabs } of this.copies) for (const tab of tabs.keys()) if (tab.isDead) tabs.delete(tab);
     await process.run(() => this.#open(index, process, version));
@@ -300,7 +307,7 @@ export class Device {
     for (const copy of this.copies) copy.ended();
   }
 
-  /** See the event `tabs`. Most tabs run the same action, so that they meet in a record. */
+  /** See the event `tabs` in story.ts. Most tabs run the same action, so that they write to the same record. */
   async actInTabs(copy: Copy, seed: number, messageCount: number | undefined): Promise<void> {
     const random = Random.of(seed, 6);
     for (this.#run of this.#runs) await this.openSpace(copy);
@@ -469,7 +476,8 @@ export class Device {
   }
 
   #caught(who: string, error: unknown): void {
-    // A page cannot hold a file's contents back. Copy checks that no batch is dropped.
+    // During a fault of the storage, an action may fail with `StorageFull` or `StorageFailed`, because a page cannot
+    // keep a file's contents until the fault ends. It must keep its batches, which `Copy` checks.
     const isFaulty = this.process.scheduler.nowMs <= this.#faultEndMs || this.#browser?.databases.fault !== undefined;
     const expected = this.named.some(({ space }) => space.isDeleted)
       ? ([...EXPECTED_OF_ACTIONS, 'SpaceDeleted'] as const)

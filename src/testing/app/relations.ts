@@ -2,6 +2,9 @@
  * Laws 11 and 12, for what one replica shows. They compare the answers of its collections with each other and with its
  * records, so they hold at every step, whatever has arrived. Law 1 then makes all replicas agree in the end.
  * work.ts checks what is listed as unsaved.
+ *
+ * laws.ts lists the laws by number. A row is *marked* if it is in the trash itself, and not only hidden with a parent.
+ * stored-rows.ts defines when a row is *missing*, *lost* and *hidden*.
  */
 import { hasCode } from '../../../crdts/errors/error.ts';
 import { keyPrefix, keysPrefix, nameAt, typed } from '../../../crdts/encoding/path.ts';
@@ -48,7 +51,10 @@ export class RelationCheck {
   readonly #data: Store | Space;
   readonly #definitions: readonly Definition[];
   readonly #hasTrash: boolean;
-  /** A live value that is collected would be read anew, which hides a missed update and makes a story vary. */
+  /**
+   * Keeps the live values from garbage collection. A collected one would be read anew, which hides a missed update and
+   * makes a story vary between runs.
+   */
   readonly #held = new Set<object>();
 
   /** `who` names the replica, as in "On member 1". */

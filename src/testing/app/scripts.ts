@@ -4,6 +4,9 @@
  *
  * Law 13 looks at a row directly after a member has written it, because a device may change it before the response leaves.
  * From then on the write is in the ledger, so law 1 follows it to every replica.
+ *
+ * laws.ts lists the laws by number. A *claim* is the values that a request gives to one row, and a *breach* describes
+ * how the row that the app shows differs from them (claims.ts).
  */
 import { hasCode } from '../../../crdts/errors/error.ts';
 import { Client, type FetchInit, type FetchResponse, type RowWritten, toJson } from '../../api/client/index.ts';

@@ -45,7 +45,10 @@ interface Player {
   run(story: readonly Step[]): Promise<void>;
 }
 
-/** Each with the count that shows that its stories have tested something. */
+/**
+ * `proof` names the count that shows that the stories have tested something. It must match the name under which the
+ * scenario counts it.
+ */
 const SCENARIOS = {
   everyday: { storyOf, Player: World, proof: 'batches accepted' },
   restore: { storyOf: twinStoryOf, Player: Twins, proof: 'records that the backup lacks' },

@@ -6,12 +6,15 @@
  *     gone       it was undone, passed or given up, or is known refused   undo must pass it
  *     open       anything else                                            undo may revert some of its records, or pass it
  *
+ * An undo *passes* a step if it skips it, to revert an earlier one or none.
+ *
  * In every state, an undo writes only the records of one step, and never replaces somebody else's later value. An undo
  * that changes only files must revert a change of each that is later than every certain step.
  *
  * A step is given up once the rules have refused two of its undos. No undo moves a row back under a missing parent.
  *
- * A ledger only grows, so an undo reverts a take by an addition. It must change each stock by the opposite of its step.
+ * The ledger of a stock only grows, so an undo reverts a take by an addition. It must change each stock by the opposite
+ * of its step. Elsewhere in this file, the *ledger* is the list of all batches (ledger.ts). laws.ts lists the laws.
  */
 import type { Clock } from '../../../crdts/causality/clock.ts';
 import { type Path, typeOf } from '../../../crdts/encoding/path.ts';
@@ -57,7 +60,11 @@ interface Step {
 
 interface Undone {
   readonly batch: Batch | undefined;
-  /** With `no`, no step was left. Only with `open` may the call either write or do nothing. */
+  /**
+   * With `certain`, the call has reverted the latest certain step, and with `later` an open step that came after it.
+   * With `file`, it has changed only files. With `open`, no step was certain, and with `no`, no step was left. Only
+   * with `open` may the call either write or do nothing.
+   */
   readonly kind: 'certain' | 'open' | 'later' | 'file' | 'no';
   /** The keys of the files that the undo has changed. */
   readonly fileKeys: readonly string[];

@@ -7,6 +7,9 @@
  *
  * With several members, each validates on the data that has reached it, so only the final data is compared. They may also
  * disagree about a batch. Either outcome is then correct, if it is whole.
+ *
+ * laws.ts lists the laws by number, and the *ledger* lists every batch of the space (ledger.ts). A batch is *disputed*
+ * if one member has stored it and another has refused it.
  */
 import type { Engine } from '../../../crdts/engine/engine.ts';
 import { type Path, SYSTEM, typeOf } from '../../../crdts/encoding/path.ts';
@@ -30,6 +33,7 @@ export interface ValidationResultsParts {
   readonly ledger: Ledger;
   readonly hasRules: boolean;
   readonly isOneMember: boolean;
+  /** Adds `text` to the story that a failure shows, and counts the name `counted` (world.ts). */
   readonly note: (text: string | null, counted?: string) => void;
   /** A member would catch an error that is thrown inside its work. */
   readonly fail: (error: Error) => void;

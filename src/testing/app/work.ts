@@ -1,6 +1,9 @@
 /**
  * Law 5, for one device. Each durable batch of the user must end up on a member, or in the device's list of refused or
  * withheld writes. That must already be so whenever the status says that nothing is only on the device.
+ *
+ * An *item* is an entry of one of those lists. laws.ts lists the laws by number. An id such as F4 names an entry of
+ * docs/reference/KNOWN-FAULTS.md.
  */
 import { TOMBSTONE } from '../../../crdts/records/record.ts';
 import { documentOf, isMarker } from '../../../crdts/documents/chunk-path.ts';
@@ -224,10 +227,12 @@ export class Work {
    */
   #isListedAsUnsavedOrExempt(write: Write): boolean {
     if (isDefault(write)) return true;
-    // Moving a share loses no work, and the mark of a take is listed with that take.
+    // Moving a share loses no work. The record which says that a take had already happened has a transfer's path too
+    // (crdts/stocks/stock-path.ts), and the item of that take stands for it.
     if (isTransferPath(write.path) && !isAllowancePath(write.path)) return true;
     if (isDocument(write.path) && !isChunk(write)) {
-      // A notice leaves out the markers, and the chunks that a compaction replaces.
+      // The notice of a refusal (src/core/cluster/notices.ts) leaves out a document's markers (chunk-path.ts), and the
+      // chunks that a compaction replaces. So the new chunk of the same batch stands for them.
       const chunk = write.batch.writes.find((other) => other.key === write.key && isChunk(other));
       if (chunk !== undefined) return this.#isListedAsUnsavedOrExempt(chunk);
     }

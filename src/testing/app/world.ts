@@ -1,4 +1,12 @@
-/** One run of `testApp`: starts the members and devices, plays a story, heals all faults, and checks the laws. */
+/**
+ * One run of `testApp`: starts the members and devices, plays a story, heals all faults, and checks the laws.
+ *
+ * story.ts generates the steps of a story, and laws.ts lists the laws by number. Each process has a *line*, which is
+ * its connection to the network (network.ts).
+ *
+ * Tests and users keep a story as its seed and step numbers (test/support/test-app/recorded-stories.ts). A change to
+ * the timing or to the random draws can make such a story miss its bug.
+ */
 import { hasCode } from '../../../crdts/errors/error.ts';
 import { Positions } from '../../../crdts/lists/positions.ts';
 import type { IssueOptions } from '../../platform/auth/issuer.ts';
@@ -129,7 +137,10 @@ export class World {
     }
   }
 
-  /** The first line of a step gets its number. */
+  /**
+   * Adds `text` to `lines`, unless it is null. The first line of a step gets its number. `counted` is a key of the
+   * public `AppTestReport.counts`, which tests read by name.
+   */
   readonly #note = (text: string | null, counted?: string): void => {
     if (counted !== undefined) this.counts.set(counted, (this.counts.get(counted) ?? 0) + 1);
     if (text === null) return;

@@ -3,7 +3,7 @@
  * (globals.ts). The browser outlasts its users, who sign in and out.
  *
  * Known limit: tabs are always visible, and are never frozen or told that they will close. So no story meets F33, F34,
- * F35, F37, F43 or F44.
+ * F35, F37, F43 or F44 (docs/reference/KNOWN-FAULTS.md).
  */
 import type { Engine } from '../../../../crdts/engine/engine.ts';
 import type { Platform } from '../../../api/store/platform.ts';
@@ -53,6 +53,7 @@ const STORE = 'device';
 const LAGS_MS = [1, 1, 3, 25];
 
 const nameOf = (space: string | undefined): string => (space === undefined ? STORE : nameInSpace(STORE, space));
+/** The name that the real code gives to the database and the lock of a space. It must match src/browser. */
 const storedName = (space: string | undefined): string => `hearsay: ${nameOf(space)}`;
 
 export class Browser {

@@ -1,4 +1,8 @@
-/** One user's device in a twin run: the app on a real leaf, in Node or in the tabs of a browser. */
+/**
+ * One user's device in a twin run: the app on a real leaf, in Node or in the tabs of a browser.
+ *
+ * A *twin run* is one of the two runs of a story, whose ends twins.ts compares.
+ */
 import type { Clock } from '../../../../crdts/causality/clock.ts';
 import { hasCode } from '../../../../crdts/errors/error.ts';
 import { Positions } from '../../../../crdts/lists/positions.ts';

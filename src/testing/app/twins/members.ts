@@ -1,4 +1,8 @@
-/** The members of a twin run. After their loss, they restart from their disks or are restored from a backup. */
+/**
+ * The members of a twin run. After their loss, they restart from their disks or are restored from a backup.
+ *
+ * A *twin run* is one of the two runs of a story, whose ends twins.ts compares.
+ */
 import { hasCode } from '../../../../crdts/errors/error.ts';
 import { Positions } from '../../../../crdts/lists/positions.ts';
 import { Client } from '../../../api/client/index.ts';
@@ -41,7 +45,10 @@ export class Members {
   readonly #stage: Stage;
   /** The bytes of the backup. */
   #backup: Promise<Uint8Array[]> | undefined;
-  /** On restarted members, no retention ends until the devices are back. Restored ones must see to that themselves. */
+  /**
+   * While true, no trash is purged because its retention has ended. It is set for restarted members until the devices
+   * are back. Restored members must postpone the purge themselves, which the comparison of the two runs then checks.
+   */
   #isRetentionHeld = false;
 
   constructor(stage: Stage) {
@@ -185,7 +192,10 @@ export class Members {
     return way === 'restart' ? this.restart() : this.#restore();
   }
 
-  /** Call when all devices are back. It closes the window, and waits for the purge of each trash with a short retention. */
+  /**
+   * Call when all devices are back. It closes the recovery window, and waits for the purge of each trash with a short
+   * retention.
+   */
   async resume(): Promise<void> {
     const { line, store, copies } = this.first;
     this.#isRetentionHeld = false;

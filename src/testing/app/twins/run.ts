@@ -1,6 +1,9 @@
 /**
  * One of the two runs of a story. They are the same until the members come back. From then on, no timing may decide the
  * result, so a device with unsent writes returns while all else is at rest. Only the restored run has crashes.
+ *
+ * twins.ts compares the two runs, and story.ts has the phases of a story. A run is *at rest* when the devices that are
+ * online are in sync, and the members have stopped changing.
  */
 import { SimulationFailure } from '../../kit/failure.ts';
 import { dotOfId } from '../../../core/cluster/notices.ts';
@@ -261,7 +264,10 @@ export class Run {
     return new Map([...copies].flatMap(([space, data]) => [...recordsOf(data, this.#writable(space), whereOf(space))]));
   }
 
-  /** An operator closes the window when no device is awaited. */
+  /**
+   * An operator closes the recovery window when no device is awaited. So once all devices are back, each member must
+   * list them as returned.
+   */
   #checkNoneAwaited(): void {
     for (const { name, line, store } of this.#members.all) {
       const { devices = [] } = line.process.run(() => store.status()).recovery ?? {};

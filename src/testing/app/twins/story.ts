@@ -2,6 +2,9 @@
  * The story of a lost cluster. It depends only on the seed and the options, and any subset of its steps is a valid story.
  *
  *     early ──backup──▶ late ──the members are lost──▶ outage ──restart or restore──▶ return
+ *
+ * Tests and users keep a story as its seed and step numbers. So a change to the order or the number of the random draws
+ * changes the stories that they replay.
  */
 import type { IssueOptions } from '../../../platform/auth/issuer.ts';
 import { accessFrom, type Authorization } from '../../../runtime/spaces/rights/authorize.ts';
