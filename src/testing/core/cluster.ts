@@ -221,7 +221,8 @@ export class Cluster {
     if (this.#dialAtMs <= atMs && this.#dialAtMs <= endMs) {
       this.#passTo(this.#dialAtMs);
       this.#dialAtMs = this.nowMs + (this.#options.dialMs ?? Number.POSITIVE_INFINITY);
-      // A night has no member to dial, and may have 50,000 such turns.
+      // While all nodes are off, nobody can dial. Skip to the end of the wait, because a night of 14 hours
+      // (incidents.ts) would otherwise have 50,000 such turns.
       if (this.nodes.every(({ core }) => core === null)) this.#dialAtMs = Math.max(this.#dialAtMs, endMs);
       this.dialMembers();
       return true;
@@ -247,7 +248,8 @@ export class Cluster {
     const { length } = this.nodes;
     let most = EVENTS_MAX * Math.max(1, length / NODES_FEW);
     if (this.isLarge) {
-      // A large cluster needs minutes for its rests, and opens a link for each pair of members.
+      // A large cluster runs for minutes, because a quiet link has a heartbeat only once in `restMs`. It also opens a
+      // link for each pair of members. So the count starts again in each span.
       if (this.nowMs >= this.#countedSinceMs + LARGE_WINDOW_MS)
         [this.#eventCount, this.#countedSinceMs] = [0, this.nowMs];
       most += EVENTS_A_PAIR * length ** 2;

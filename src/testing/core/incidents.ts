@@ -13,7 +13,7 @@ import type { Setup, Step } from './schedule.ts';
 /** When every member must suspect one that hangs, or several that fail together. */
 const ONE_MS = 7_000;
 const MANY_MS = 13_000;
-/** The same for a single link that fails. Nobody asks before its rest is over. */
+/** The same for a single link that fails. If it is quiet, nobody misses a heartbeat until 25 s have passed. */
 const LINK_MS = 31_000;
 /** When no member may be suspect any more, after a fault has ended. */
 const RECOVERY_MS = 10_000;
@@ -21,7 +21,10 @@ const RECOVERY_MS = 10_000;
 const PAUSE_MS = 40_000;
 const OVERLOAD_MS = 60_000;
 const NIGHT_MS = 14 * 3_600_000;
-/** After this long without an alert, a member sends the next one at once. */
+/**
+ * The wait between two incidents. A member *alerts* the others when it suspects a neighbour (suspicion.ts). After this
+ * long without an alert, it sends the next one at once.
+ */
 const CALM_MS = 50_000;
 
 const STOCK = 'stock';

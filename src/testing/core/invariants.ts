@@ -27,7 +27,11 @@ const QUIET_MS = 1_000;
 const DIALS_MAX = 40;
 /** The virtual time within which a fully connected cluster must prune its tombstones. */
 const FORGET_MS_MAX = 10_000;
-/** In a large cluster it takes this many rests more: one for the reports, and one for what a reset tombstone waits for. */
+/**
+ * In a large cluster it takes this many *rests* more: one for the members' reports of their clocks, and one for what a
+ * reset tombstone waits for. A rest is the time between two heartbeats of a quiet link (quiet-links.ts). It has nothing
+ * to do with the function `rest`.
+ */
 const FORGET_RESTS = 2;
 
 const isMember = (node: SimulatedNode): boolean => node.role === 'member';
@@ -280,7 +284,7 @@ function forget(cluster: Cluster): void {
   const endMs = cluster.nowMs + FORGET_MS_MAX + FORGET_RESTS * cluster.restMs;
   // Reset tombstones may stay in two cases. If a leaf restarted and has not written since, only its member knows that
   // its previous actor ended. And a leaf that has events which only a removed node had is never fully caught up with
-  // (decision 11).
+  // (docs/internals/decisions/0011-members-are-records.md).
   const withMarks = !cluster.nodes.some(
     ({ role, runCount }) => role === 'leaf' && (runCount > 1 || cluster.membership.hasLostMember),
   );

@@ -8,6 +8,9 @@
  * may stay removed even so, because a later event that replaced the lost one also carries its effect.
  *
  * Each kind of loss is a known fault. The methods named `excuses…` count it, so call them only for a result that is wrong.
+ *
+ * docs/reference/KNOWN-FAULTS.md lists the faults by id. A *chain* is the successive additions of one actor to a
+ * counter (crdts/types/counter.ts). "Decision 11" is docs/internals/decisions/0011-members-are-records.md.
  */
 import type { Clock } from '../../../crdts/causality/clock.ts';
 import type { Path } from '../../../crdts/encoding/path.ts';

@@ -17,7 +17,7 @@ import type { Setup, Step } from './schedule.ts';
 
 const HOUR_MS = 3_600_000;
 
-/** A strict stock, and keys that only members hold. */
+/** A stock that allows no shortfall, and keys that only members hold. */
 const TICKET = 'p-ticket';
 const SESSIONS = ['k-1', 'k-2'];
 
@@ -134,7 +134,8 @@ export class Nights {
     this.#on.delete(node);
     if (this.#random.chance(0.05)) this.#steps.push({ do: 'crash', node, kept: 0 });
     else if (this.#tills.includes(node)) this.#steps.push({ do: 'stop', node });
-    // A hand-over ends within 3 s, but only at an occurrence.
+    // A hand-over ends within 3 s, but stocks.ts checks that only after a message or a timer. So the step `stop`
+    // follows, in case the member still runs.
     else this.#steps.push({ do: 'hand-over', node }, { do: 'wait', ms: 3_100 }, { do: 'stop', node });
   }
 

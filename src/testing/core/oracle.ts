@@ -189,7 +189,9 @@ export class Oracle {
   }
 
   /**
-   * A leaf that reuses a writer id never received the previous holder's node record, but its clock covers those events.
+   * Returns the earlier events of `actor` at `path`, if that is a node record (node-record.ts). A leaf that reuses a
+   * writer id never received the record of the run that had the id before, but its clock covers those events. So its
+   * write replaces them, although its disk does not show that.
    */
   #earlierWords(actor: Actor, path: Path): DotId[] {
     if (!path.startsWith(NODES)) return [];

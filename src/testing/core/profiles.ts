@@ -5,6 +5,9 @@
  * thousands.
  *
  * random-schedule.ts generates a schedule from a profile.
+ *
+ * The names of the profiles are public, as `ProfileName` and `hearsay simulate --profile`. That is why `verdicts`,
+ * which tests liveness states, keeps its earlier name. A change to a profile changes the schedules of its seeds.
  */
 import type { Pace } from '../../core/protocol/terms.ts';
 import type { Operation } from './operations.ts';
@@ -575,7 +578,10 @@ export type ProfileName = keyof typeof PROFILES;
 
 export const PROFILE_NAMES = Object.keys(PROFILES) as ProfileName[];
 
-/** The weight of each profile when the caller does not choose one. */
+/**
+ * The weight of each profile when the caller does not choose one. A profile with weight 0 runs only if it is named. A
+ * change to a weight, or to the order, changes which profile existing seeds select.
+ */
 export const SHARES: Record<ProfileName, number> = {
   small: 2,
   mixed: 3,

@@ -1,6 +1,10 @@
 /**
  * Generates random schedules, biased by a profile. A schedule depends only on its seed and profile, so those are enough
  * to reproduce it.
+ *
+ * Tests keep fixed seeds, and so does the command that a failure prints. One more draw from `#random`, or another order
+ * of the draws, changes the schedules of those seeds. A new choice avoids that by using a generator of its own, as
+ * `historyBytes` does.
  */
 import { HISTORY_BYTES_MAX } from '../../core/sync/upload/history.ts';
 import { Incidents } from './incidents.ts';
@@ -23,7 +27,10 @@ import type { Schedule, Setup, Step, StepName } from './schedule.ts';
 /** One in this many schedules attaches trace context to its writes. */
 const TRACED_SEEDS = 5;
 
-/** Leaves of earlier releases have no history, and a small one overflows. */
+/**
+ * The sizes of a leaf's history of overwritten unsent events (history.ts). Leaves of earlier releases have none, and a
+ * small one overflows.
+ */
 const HISTORY_SIZES = [0, 400, HISTORY_BYTES_MAX, HISTORY_BYTES_MAX];
 
 const WAITS = [0, 1, 2, 5, 10, 20, 40, 100];
@@ -87,7 +94,8 @@ class Generator {
       leaves: Array.from({ length: random.between(...leaves) }, () =>
         does.regrant !== undefined || random.chance(0.4) ? null : [random.pick(prefixes)],
       ),
-      // A member can confirm a leaf's writes only with regard to the members that it has heard of.
+      // A member can confirm a leaf's writes only with regard to the members that it has heard of. So in a profile that
+      // changes rights, all members start connected.
       links: does.regrant === undefined ? random.pick(['mesh', 'mesh', 'line', 'none']) : 'mesh',
       latencyMs,
       jitterMs: random.pick([0, latencyMs, 3 * latencyMs]),

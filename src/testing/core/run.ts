@@ -26,7 +26,10 @@ import { type Tampering, tampered } from './tampering.ts';
 import { resumeWatch } from './watchers.ts';
 import { readFrame } from './wire.ts';
 
-/** The maximum number of processes, including clones. More find no new bugs, and a full mesh of them is slow. */
+/**
+ * The step `clone` does nothing once the cluster has this many nodes. More clones find no new bugs, and a full mesh of
+ * them is slow. A setup may have more nodes.
+ */
 const NODES_MAX = 8;
 /** The key prefix that `age` writes to. Leaves' prefixes select keys by their first letter. */
 const AGE_KEY = 'aged';

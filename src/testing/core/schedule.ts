@@ -1,10 +1,14 @@
 /**
  * A schedule is everything that happens to a simulated cluster, as plain data. Saved as JSON, it is a test case.
  *
- * A step does nothing if its node does not exist, is down or is not connected. Any subset of a schedule's steps is
- * therefore a valid schedule, which lets the shrinker remove steps from a failing one.
+ * Node numbers are taken modulo the number of nodes, and a step that cannot be executed does nothing, as when its node
+ * is down (run.ts). Any subset of a schedule's steps is therefore a valid schedule, which lets the shrinker remove
+ * steps from a failing one.
  *
  * The seed determines everything else: jitter, the replicas' randomness, and their ids.
+ *
+ * The JSON is a public format, which test/schedules and users keep. So the names of the steps and of all fields must
+ * not change, even where the code now uses another word, as for `sealMs` and `areLeavesFleeting`.
  */
 import type { Pace } from '../../core/protocol/terms.ts';
 import { HearsayError } from '../../../crdts/errors/error.ts';

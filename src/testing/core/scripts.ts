@@ -6,6 +6,10 @@
  * Most use the same technique. The step `hold` stops all messages from one node to another. The step `deliver … until`
  * then lets the sender's clock through, but not the records that follow it. The receiver now knows of events that it
  * does not have.
+ *
+ * test/support/mutants/mutant-catchers.json refers to scripts by `name`, and `reaches` is a name in `status().counts`.
+ * Both use earlier words: a "ghost" is a tombstone, a "mark" a reset tombstone, a "floor" a GC watermark, and "residue"
+ * the causal context of a record.
  */
 import type { Pace } from '../../core/protocol/terms.ts';
 import type { Operation } from './operations.ts';

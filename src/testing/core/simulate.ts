@@ -128,7 +128,10 @@ function commandOfKept({ name }: Schedule): string {
   return `hearsay simulate --schedule <the file of ${name === undefined ? 'this schedule' : `"${name}"`}>`;
 }
 
-/** Replica code branches that a full run must reach, by their names in `status().counts`. */
+/**
+ * Replica code branches that a full run must reach, by their names in `status().counts`. Those names are public, so
+ * some keep earlier words: `ghost` is a tombstone, `seat` a writer id, and `verdict` a liveness state.
+ */
 export const BRANCHES: readonly string[] = [
   'link: parked',
   'link: offered clock read',

@@ -3,7 +3,8 @@
  * (src/api/store/space/local-stocks.ts, and features/hand-over.ts). These checks apply during a run, and stock-checks.ts
  * has those for its end:
  *
- * - A strict stock is never oversold, unless a disk was rolled back or cloned (F137).
+ * - A *strict* stock, which allows no shortfall, is never oversold, unless a disk was rolled back or cloned (F137 in
+ *   docs/reference/KNOWN-FAULTS.md).
  * - A take that has already happened succeeds at once, on every node that knows that the stock allows it.
  * - A member that reports its shares as handed over has kept no more than its largest reservation. Only the first to
  *   stop hands over.

@@ -1,7 +1,8 @@
 /**
  * Performs and checks the writes on simulated nodes. Most go through handles, as an app's writes do. A replica also
- * writes by itself, and each such write is checked as it happens. It must be part of a requested removal, correct a
- * split batch, or be maintenance: writing a system record or deleting an expired one.
+ * writes by itself, and each such write is checked as it happens. It must be part of a requested removal (emptying.ts),
+ * be a compensating write for a split batch (split-batches.ts), or be maintenance: writing a system record, moving a
+ * share of a stock, or deleting an expired record.
  */
 import type { Dot } from '../../../crdts/causality/dot.ts';
 import { type Edit, Engine, isCorruptionError } from '../../../crdts/engine/engine.ts';
