@@ -265,7 +265,9 @@ function changeItem(items: List<Writes>, id: string, body: Body): Writes {
   if (body['op'] !== 'move' || body['after'] === undefined)
     throw invalidRequest(`'id' applies to {"op": "remove", "id": …} and {"op": "move", "id": …, "after": …}.`);
   checkFields(body, ['op', 'id', 'after']);
-  return items.moveAfter(id, body['after'] as string | null);
+  const { after } = body;
+  if (after !== null && typeof after !== 'string') throw invalidRequest(`'after' must be the id of an item, or null.`);
+  return items.moveAfter(id, after);
 }
 
 /** DELETE: removes what this node has seen of one type, or of all types if `type` is undefined. */

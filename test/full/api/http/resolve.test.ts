@@ -98,6 +98,8 @@ test('list items are moved and removed by id', async () => {
   const post = (body: object) => clientOf(a).request('POST', '/v1/keys/l', { query: { type: 'list' }, body });
   await post({ op: 'move', id: third, after: null });
   await post({ op: 'move', id: first, after: second });
+  for (const after of [['x'], 7, {}])
+    await expect(post({ op: 'move', id: first, after })).rejects.toMatchObject({ code: 'InvalidRequest' });
   expect([...list]).toEqual(['c', 'b', 'a']);
   await post({ op: 'remove', id: second });
   expect([...list]).toEqual(['c', 'a']);
