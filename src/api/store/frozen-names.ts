@@ -26,8 +26,9 @@ import type { Ledger } from '../../../crdts/stocks/stock-ledger.ts';
 import type { IndexSet, IndexSets } from '../../core/replica/data/index-sets.ts';
 import type { Replica } from '../../core/replica/replica.ts';
 import type { SpaceReader, ValidationState } from '../../core/replica/rules/validation/reader.ts';
-import type { BatchRule, Change, ProposedBatch } from '../../core/replica/rules/validation/rule.ts';
+import type { BatchRule, Change, ProposedBatch, RestoreOf } from '../../core/replica/rules/validation/rule.ts';
 import type { Write } from '../../runtime/node/write.ts';
+import type { RemoteRows } from '../client/rows.ts';
 import type { FilesFeature, TrashFeature } from './features/feature.ts';
 import type { KeyHook, LeafBookkeeping, Observed, Observer, SpaceContext } from './space/context.ts';
 import type { WritingHost } from './space/store-host.ts';
@@ -170,6 +171,22 @@ export const FROZEN_NAMES: Readonly<Record<string, readonly string[]>> = {
   ),
   IndexSet: membersOf<IndexSet>('keeper'),
 
+  /** A bundle of `hearsay/collections` also calls these on a client of another release. */
+  RemoteRows: membersOf<RemoteRows>(
+    'get',
+    'insert',
+    'update',
+    'delete',
+    'batch',
+    'several',
+    'whole',
+    'keys',
+    'pages',
+    'index',
+    'inOneTurn',
+    'inSession',
+  ),
+
   // A member's rules may come from another release too, such as the one that an app's file of rules imports.
   BatchRule: membersOf<BatchRule>('judgeBatch', 'definitions', 'keepIndexes', 'needsRestores'),
   ProposedBatch: membersOf<ProposedBatch>(
@@ -182,6 +199,7 @@ export const FROZEN_NAMES: Readonly<Record<string, readonly string[]>> = {
     'space',
     'token',
   ),
+  RestoreOf: membersOf<RestoreOf>('wasClearedWith', 'wasDeletedByUser'),
   Change: membersOf<Change>('path', 'before', 'after', 'added'),
   SpaceReader: membersOf<SpaceReader>('after', 'countReads', 'judging', 'overlaid', 'records'),
   ValidationState: membersOf<ValidationState>('awaitsIndex', 'indexes'),
