@@ -387,8 +387,8 @@ async function idOfToken(client: Client, argument: string): Promise<string> {
   const isMatch = ({ id, name }: ListedToken): boolean =>
     name === argument || (argument.length >= PREFIX_MIN && id.startsWith(argument));
   const all = (await client.tokens()).filter((token) => !token.isRevoked && isMatch(token));
-  // A token has ended if its cluster key was retired or replaced. Its successor usually has the same name, so ended
-  // tokens match only if no other does.
+  // A token has ended if its cluster key was retired or replaced before the token was exchanged. Its successor usually
+  // has the same name, so ended tokens match only if no other does.
   const matches = all.every(({ isEnded }) => isEnded) ? all : all.filter(({ isEnded }) => !isEnded);
   const [token, ...others] = matches;
   if (token !== undefined && others.length === 0) return token.id;

@@ -194,7 +194,7 @@ async function contentsOf(first: Side, second: Side): Promise<Contents> {
 
 /**
  * The status has the fingerprint of the default space only, so for a named space both nodes digest all its records.
- * `before` and `after` stand for a node's clock at the start and at the end of that.
+ * `before` and `after` are hashes of a node's clock at the start and at the end of its scan.
  */
 async function digestedContentsOf(first: Side, second: Side): Promise<Contents> {
   const [a, b] = await Promise.all([bucketsOf(first), bucketsOf(second)]);

@@ -202,7 +202,8 @@ async function importExport(
         bytes += Buffer.byteLength(line) + 1;
         openCount += nestingOf(line);
         // An export by an earlier release lists the records of each stock, which bin/import/ledgers.ts adds up after
-        // the last line. An interrupted import has therefore not written them, so --skip must not skip them.
+        // the last line. An interrupted import has therefore not written them. --skip must not skip any, because a part
+        // of the records would give a wrong amount.
         if (lineCount <= skip && mayBeOfStock(line)) {
           const item = itemOf(line, lineCount);
           if (!(item instanceof Failure)) ledgers.collect(item);

@@ -112,7 +112,7 @@ export function idReader(
   tidied: (cell: string) => string,
 ): (record: CsvRecord) => string {
   if (idsMadeFrom !== undefined) {
-    // Stored rows have ids that are hashed from these names and cells, so they must not change (made-ids.ts).
+    // The ids of stored rows are hashes of these names and cells, so what is passed here must not change (made-ids.ts).
     const used = [...allNames.entries()].filter(([, name]) => idsMadeFrom.includes(name));
     return idMaker(records, ({ cells }) => used.map(([at, name]) => [name, cells[at] ?? '']), options);
   }
@@ -210,8 +210,8 @@ function checkHasHeader({ header }: Layout): void {
 }
 
 /**
- * Warns of a footer below the table: a row that has only text, in a column of dates or numbers. In a table with a key
- * column, its empty key would be refused. With `--make-ids`, it would be imported.
+ * Warns of a footer below the table: a row with a single cell, which has text in a column of dates or numbers. With
+ * `--make-ids`, it would be imported, because there is no empty key to refuse it for.
  */
 function footerWarnings({ records }: Layout): string[] {
   const at = records.findLastIndex(({ cells }) => cells.filter((cell) => cell !== '').length > 1);

@@ -168,8 +168,8 @@ export interface Checked {
 export function checkRows(table: Table, prefix: string): Checked {
   const collections = new Set<string>();
   const lines = new Map<string, number>();
-  // Without a prefix, or in an export, a key such as people/7 includes the name of its collection. Only otherwise is
-  // the key the id of a row, in which a slash deserves a warning.
+  // Without a prefix, or in an export, a key such as people/7 includes the name of its collection. In all other cases,
+  // the key is the id of a row, and a slash in it gets a warning.
   const hasIds = prefix !== '' && table.detected.format !== 'csv export';
   const slashed: string[] = [];
   for (const { line, key, cells } of table.rows()) {

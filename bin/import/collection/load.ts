@@ -236,7 +236,7 @@ class RowUpload {
     } catch (cause) {
       const { code, message, exitCode } = failureOf(cause);
       // Removing an element from a stored set also counts towards the limit of a batch, and only the member knows how
-      // many there are. So a request that is too large is split in half.
+      // many elements a set loses. So a request that is too large is split in half.
       if (code === 'BatchTooLarge' && rows.length > 1) {
         yield* this.#send(rows.slice(0, rows.length >> 1), isDryRun);
         return yield* this.#send(rows.slice(rows.length >> 1), isDryRun);

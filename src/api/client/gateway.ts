@@ -4,9 +4,9 @@
  *
  * Invariant: a try is reported as not executed only if the node says so, or if no connection was made.
  *
- * A try is one attempt to run an operation. All its tries carry the same id and the same `since`, a revision of the
- * table from before the first try, so that the operation runs at most once. src/core/protocol/agreement.ts explains the
- * answers.
+ * A try is one attempt to run an operation. It carries an id and `since`, a recent revision of the table. Neither
+ * changes once a try may have been executed, so that the operation runs at most once. src/core/protocol/agreement.ts
+ * explains the answers.
  */
 import { hasCode, HearsayError } from '../../../crdts/errors/error.ts';
 import { decodeValue, encodeValue } from '../../../crdts/types/register.ts';

@@ -39,8 +39,8 @@ export type Contact =
   /** There is no link yet, and no dial has failed. */
   | 'connecting'
   /**
-   * It was shut down, or was last seen running before this node started, so that nobody may have seen it stop. See
-   * `isSwitchedOff` in src/core/replica/members/freshness.ts.
+   * It was shut down, or was last seen running before this node started. That counts too, because nobody sees the last
+   * machine stop. See `isSwitchedOff` in src/core/replica/members/freshness.ts.
    */
   | 'off'
   /** This node needs no link to it: a leaf uses only a few members, and a member of 0.5.0 or earlier at most 49. */

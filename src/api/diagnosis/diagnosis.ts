@@ -406,9 +406,9 @@ export function votersOffText(status: Status, nameOf: (id: string) => string): s
 }
 
 /**
- * A voter is `named` if the agreement table names its current run, so a restart ends that until the leader names the
- * new run. A quorum is a majority of the named runs, or all voters (docs/internals/AGREEMENT.md). Returns null unless
- * one more restart would leave no such majority.
+ * Returns null unless one more restart would leave no majority of the voters `named`. A voter is `named` if it is
+ * connected and the agreement table names its current run. After a restart, the leader must first name the new run.
+ * Without that majority, a quorum needs all voters, unless `trustDisks` is set (docs/internals/AGREEMENT.md).
  */
 function restartRiskOf({ state, voters, trustDisks }: AgreementReport): string | null {
   const named = voters.filter((voter) => voter.state === 'named').length;

@@ -4,7 +4,7 @@
  *     HTTP/1.1 400 Bad Request
  *     {"title": "Bad Request", "status": 400, "code": "InvalidTtl", "detail": "…", "facts": {"ttlMs": -1}}
  *
- * `code` is part of the API and is the same code that the library throws. Its status is public too. `detail` is a
+ * `code` is the same code that the library throws. The codes and their HTTP statuses are part of the API. `detail` is a
  * human-readable message. `facts` holds the error's facts that are strings, finite numbers, booleans or lists of
  * strings, and the two lists of objects that `problemOf` names. It is omitted if there are none.
  */

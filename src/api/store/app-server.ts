@@ -1,7 +1,8 @@
 /**
  * A member's part in serving one web app from several machines. It keeps the member's *report* up to date, which is
- * replicated as JSON (src/api/types/app-servers.ts). It also tells the *responder* which members are alive. That
- * answers multicast DNS queries for the *shared name*, the host name of the app on all members (shared-name.ts).
+ * replicated as JSON (src/api/types/app-servers.ts). It also tells the *responder* which members are alive. The
+ * responder answers multicast DNS queries for the *shared name*, the host name of the app on all members
+ * (src/platform/discovery/shared-name.ts).
  *
  * Interfaces, files and certificates change without notification, so it polls. It writes only when the report has
  * changed, so an idle cluster has no traffic from it.

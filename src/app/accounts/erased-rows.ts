@@ -3,9 +3,8 @@
  * writes it again.
  *
  * A *move* changes a row's cascading reference to another parent. The *copy* is what the device kept of the row and its
- * children at the move (moved-copies.ts). A *return* writes the rows again from that copy, and is unrelated to a
- * recovery window. The copy stays until members have validated the return. A refused return is listed as the row's
- * insert, and comes with the copy again.
+ * children at the move (moved-copies.ts). A *return* writes the rows again from that copy. The copy stays until
+ * members have validated the return. A refused return is listed as the row's insert, and comes with the copy again.
  *
  * Rows are inserted through their collections. Documents and files return as in an undo: the same chunks are written again, and
  * `hearsay/files` then checks that each file has contents (src/app/live/written-back.ts).
@@ -199,7 +198,7 @@ export class Erased {
     return [...ordered.values()];
   }
 
-  /** A *clearing* reference, whose `onDelete` does not cascade, stays empty if its row is missing. */
+  /** A *clearing* reference (`onDelete: 'clear'`) stays empty if the row that it refers to is missing. */
   #insert(store: AppStore<Write>, row: CopiedRow): void {
     const values = { ...row.values };
     for (const each of this.#missingIn(row)) if (!isCascading(each)) delete values[each.column.name];
@@ -218,8 +217,8 @@ export class Erased {
 
   /**
    * It adds the edits that were made after the move and refused, because they build on the copy. A record's `slot` is
-   * the name of its chunk field (crdts/documents/chunk-path.ts). A name with `:~`, such as the root marker's, is no
-   * edit.
+   * the name of its chunk field (crdts/documents/chunk-path.ts). A name with `:~` is that of a marker or a draft,
+   * which is not added.
    */
   #documentsWrite(host: WritingHost, isOwned: (key: string) => boolean): () => void {
     const { records, atMs } = this.#copy;

@@ -2,8 +2,8 @@
  * Writes a document's local changes to its log, compacts the log, and knows whether everything is saved. A part of
  * keeper.ts. A change stays here until it is durable or listed as unsaved.
  *
- * In this file, *refused* means that the local store has rejected a write, which is then tried again.
- * keeper-refusals.ts handles the refusals of members. keeper-deletes.ts explains root markers, detached documents and
+ * There are two kinds of refusal. A write that the local store refuses is tried again (`#refused`). A chunk that a
+ * member refuses stops the keeper (keeper-refusals.ts). keeper-deletes.ts explains root markers, detached documents and
  * the comparison with the log.
  */
 import type { Marker } from '../../../crdts/documents/chunk-path.ts';

@@ -102,8 +102,8 @@ export class Members {
   }
 
   /**
-   * Like `attempt`, for a request that needs contents. If a member answers that it has freed them, the other connected
-   * members are asked once. If none of them succeeds, it throws the error of `gone`.
+   * Like `attempt`, for a request that needs contents. Once a member answers that it lacks them, the remaining
+   * connected members are still asked, but none is asked again. If none succeeds, it throws the error of `gone`.
    */
   async find(key: string, wait: Wait, work: (ask: AskMember) => Promise<FileAnswer>): Promise<void> {
     let isMissing = false;

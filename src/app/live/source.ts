@@ -69,8 +69,8 @@ export function checkedHostOf(store: AppStore): WritingHost {
   return hostOf(store) as WritingHost;
 }
 
-// Each store gets its source when it opens. A source that began only with the first subscription would have no images
-// of the records that arrived before it, and could show half of a batch.
+// A store that this copy of hearsay opens from now on gets its source at once. A source that begins only at its first
+// use has no images (consistent-view.ts) of the records that arrived before it, and could show half of a batch.
 provideLive({ attach: sourceOf });
 
 export class Source implements Observer {

@@ -4,7 +4,7 @@
  * Only one process at a time has the feed, and any other is a *standby*. A standby does not wait inside the feed,
  * because the position that it has read would be old by the time it gets the feed. It asks once a second, each time
  * with the current position. One batch is planned while the one before is written, so at most two are in memory.
- * plan.ts explains *resets* and *generations*.
+ * src/core/feed/change.ts defines *resets*, and plan.ts *generations*.
  */
 import { hasCode, HearsayError } from '../../../crdts/errors/error.ts';
 import { backoffMs } from '../../core/cluster/backoff.ts';

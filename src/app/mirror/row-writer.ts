@@ -5,7 +5,8 @@
  * Postgres may refuse a row, for instance because of an index or a constraint that a user has added. A *careful* write uses
  * savepoints, and halves the rows until it has found those. They are deleted and reported, and may be parked (collisions.ts).
  *
- * plan.ts explains *listings*, *resets*, and the *generations* by which a sweep finds the rows to delete.
+ * src/core/feed/change.ts defines *listings* and *resets*. plan.ts explains the *generations* by which a sweep finds
+ * the rows to delete.
  */
 import type { Table } from './catalog.ts';
 import { escaped } from './cells.ts';

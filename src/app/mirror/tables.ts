@@ -4,8 +4,8 @@
  * The mirror changes only what its state lists as its own, and drops nothing: a table may have a user's grants, indexes and
  * views. The table of a removed collection becomes empty, and the column of a removed field becomes NULL.
  *
- * The names and types of the tables and columns are stored in the user's database, and reports query them, so they must
- * not change. The state (state.ts) stores each `Table` as JSON.
+ * Users' reports query the tables and columns, so a new release must choose the same names and types for the same
+ * collections. The state (state.ts) stores each `Table` as JSON.
  */
 import { type Catalog, isReplaced, type Table } from './catalog.ts';
 import type { ColumnType } from './cells.ts';

@@ -207,7 +207,7 @@ export class ShownValues {
   }
 
   /**
-   * Whether this tab had shown all that the tombstone has removed. The tombstone's `expires` is the timestamp of that
+   * Whether this tab had shown all that the tombstone has removed. Its `expires` is the timestamp of the removed
    * value (crdts/records/deleted-names.ts). A reset also lists the chains of other actors.
    */
   #removesShown(path: Path, { expires, body }: Entry): boolean {

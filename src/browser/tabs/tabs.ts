@@ -7,9 +7,9 @@
  *
  * There are two channels, so that followers do not receive the messages meant for the leader.
  *
- * Tabs of different releases share a store, so these messages are a protocol: the names of the channels, the types and
- * the fields must not change. A *frame* is one commit (rolling-log.ts). *Blocks* are a newer format of the database,
- * which some releases cannot read (older-tabs.ts).
+ * Tabs of different releases share a store, so these messages are a protocol: the names of the channels and fields,
+ * and the values of `type`, must not change. A *frame* is one commit (rolling-log.ts). *Blocks* are a newer format of
+ * the database, which some releases cannot read (older-tabs.ts).
  */
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { Actor, Dot } from '../../../crdts/causality/dot.ts';

@@ -157,8 +157,9 @@ export class Copy {
   }
 
   /**
-   * Says when to load the space for its work (`CopySummary.dueMs`). That is at least `limits.dueMs` from now, because a
-   * loaded copy does its own work. An earlier time is kept, so that the index is not rewritten with every batch.
+   * Says when to load the space for its work (`CopySummary.dueMs`). A new time is at least `limits.dueMs` from now,
+   * because a loaded copy does its own work. If the row already has an earlier time, that is kept, so that the index is
+   * not rewritten with every batch.
    */
   #workAt(workMs: number, isChanged: boolean): Pick<Row, 'workMs' | 'dueMs' | 'tryCount'> {
     const { now, limits } = this.#parts.context;

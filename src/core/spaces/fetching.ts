@@ -193,8 +193,8 @@ export class Fetching {
     const slot = lists.at(question.slot);
     if (!lists.merge(peer, question) || !lists.isListed(slot)) return peer.sendControl({ ...REFUSED, id });
     const rows = directory.page(slot.number, question.after, ROWS_MAX);
-    // The only serving holder counts as verified without a comparison. Storing that keeps it verified when the asking
-    // member becomes the second serving holder.
+    // The only serving holder counts as verified without a comparison. Setting the flag keeps it verified when the
+    // asking member becomes the second serving holder.
     const isVerified = (slot.isVerified = lists.isVerified(slot));
     context.afterDurable(() => peer.sendControl({ ...ACCEPTED, id, isVerified, rows }));
   }

@@ -161,8 +161,8 @@ export class HandOver {
   }
 
   /**
-   * The reachable owners that may lack this member's own rows. They would otherwise serve the slot without those
-   * spaces.
+   * The reachable owners that may lack this member's own rows. Unless they get those rows, they would serve the slot
+   * without those spaces.
    */
   #lacking(slot: Slot, { listed }: Quorums): string[] {
     const { owners, peers } = this.#parts;

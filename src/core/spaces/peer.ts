@@ -19,8 +19,8 @@ import type { Channel } from './contract.ts';
 
 /**
  * Bytes in flight. The default space and agreement need room in the connection's buffer of 1 MiB too. A peer returns
- * credit in steps of a quarter of its own value (src/core/protocol/credit.ts). So this must stay between a quarter and
- * four times the value of every release, or one side waits forever.
+ * credit in steps of a quarter of its own window (src/core/protocol/credit.ts). So this must stay between a quarter and
+ * four times the window of every other release, or one side waits forever.
  */
 const WINDOW_BYTES = 192 * 1024;
 /** Bytes queued for one member. Above it, the channel with the longest queue is closed, or else the link. */

@@ -158,7 +158,7 @@ export class SpaceUpkeep implements SpaceHooks {
 
   /**
    * Reopens the channels from time to time while work is left. A copy that stays loaded loses its idle channels, but it
-   * needs the other holders before it can drop tombstones or remove expired records.
+   * needs the other holders' clocks to drop tombstones, and their time to remove expired records.
    */
   #demandLater(nowMs: number): void {
     const last = this.#demand;

@@ -202,7 +202,7 @@ export class Spaces {
     this.#run(now, () => this.#copies.peersChanged());
   }
 
-  /** A lane, the part of a link that carries the messages of spaces (src/runtime/mesh/lanes.ts), has opened. */
+  /** The lane for the messages of spaces (src/runtime/mesh/lanes.ts) has opened to a member that supports them. */
   opened(link: LinkId, node: string, now: Now): void {
     this.#run(now, () => {
       this.#comparing.sendSummaryNow([this.#parts.peers.opened(link, node)]);

@@ -36,7 +36,10 @@ const BACKUP_VERSION = 2;
 const MAGIC = 'hearsay backup ';
 const END_MARK = 'end\n';
 
-/** The name of a scheduled backup (backup-directory.ts). The groups are the node, the sequence number and the id. */
+/**
+ * The name of a scheduled backup (backup-directory.ts). The groups are the node, the sequence number and the backup's
+ * id.
+ */
 export const SCHEDULED_NAME =
   /^hearsay-([0-9a-f]{8})-(\d{6,15})-\d{8}T\d{6}Z-([0-9a-f]{8})\.(?:full|incremental)\.backup$/;
 

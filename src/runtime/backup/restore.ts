@@ -317,7 +317,7 @@ export class Building {
     const header = this.#header as BackupHeader;
     const { cluster, interests, role, name, createdMs, holding = [], disowned } = header;
     this.#refill.finish(header);
-    // Only a member is marked as returning. A leaf confirms only its own events anyway.
+    // Only a member is marked as returning. Members take a leaf's word only for its own events anyway.
     saveIdentity(this.#store, { node, cluster, interests, role, disowned }, role === 'member');
     if (role === 'leaf' && node === header.node) this.#refill.fenceStocks();
     for (const [i, key] of HOLDING_KEYS.entries())

@@ -22,7 +22,7 @@ import { type FeedMember, sleep } from './member.ts';
 // These numbers, and the field names of `SentRequest` and `SentPage`, are sent to members of other releases.
 const [SUMS, READ, PART, ANSWER, FAILED, CHANGED] = [1, 2, 3, 4, 5, 6];
 
-/** A link carries messages of up to 64 KiB. The size is part of the protocol: `receiver` refuses any other part. */
+/** A link carries messages of up to 64 KiB. This size must not change: `receiver` refuses a `PART` of any other. */
 const PART_BYTES = 60 * 1024;
 /** An answer waits while the tunnel has this much queued. Names close it at four times as much. */
 const QUEUED_BYTES_MAX = 512 * 1024;

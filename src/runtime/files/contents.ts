@@ -286,8 +286,8 @@ export class FileContents {
   }
 
   /**
-   * Whether the upload is dropped because the key has a later file: that is the same file, or its `replaces` lists this
-   * one (src/runtime/files/versions.ts). If the later file has no `replaces`, only an upload without one is dropped.
+   * Whether the upload is dropped because the key has a later file. It is dropped if both are the same file, if the
+   * later one lists it in `replaces` (src/runtime/files/versions.ts), or if neither has `replaces`.
    */
   #isReplaced({ key, file, replaces }: Upload, description: FileDescription): boolean {
     return this.#versionsAt(key)

@@ -202,7 +202,7 @@ export class KeyRotation {
     return { phase, key, members, lockedOut };
   }
 
-  /** Adds the token uses that a member has seen (token-uses.ts). It counts as silent if one result page fails. */
+  /** Adds the token uses that a member has seen (token-uses.ts). The member counts as silent if a page fails. */
   async #readUses(reply: Reply, uses: TokenUse[]): Promise<Reply> {
     let usesAfter: string | undefined = reply.answer && '';
     for (let count = 0; usesAfter !== undefined && count < PAGES_MAX; count++) {

@@ -335,7 +335,7 @@ export class SignIn {
   }
 
   #take(token: Token | null): void {
-    // The null may be due to being offline (`#wasOffline`). The `online` event has passed and will not retry, so do it.
+    // The null may be due to being offline (`#wasOffline`). The `online` event has already passed, so retry from here.
     if (token === null && this.#wasOffline && !isOffline()) return this.#callIn(0);
     this.#wasOffline ||= isOffline();
     const user = token?.claims.user ?? this.#user;

@@ -230,7 +230,8 @@ class Step {
   async moveStocks(range: { start: Path; end: Path }): Promise<number> {
     if (this.#stocks.length === 0) return 0;
     const [source, target, { hosts, signal }] = [this.#source, this.#target, this.#options];
-    // The waits ignore the caller's `timeoutMs`, so that they end before the claim of `alone` expires (`CLAIM_MS`).
+    // The waits have their default limit, and not the caller's `timeoutMs`, so that they end before the claim of
+    // `alone` expires (`CLAIM_MS`).
     const quorum = { copies: 'quorum', signal } as const;
     return alone(target, this.#options, async () => {
       await source.node.quorum.pull(range, quorum);

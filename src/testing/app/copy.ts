@@ -166,8 +166,8 @@ export class Copy {
       throw violation(5, `The store acknowledged ${batch.name}, but no leader tab has written ${nameOf(lost.path)}.`);
     }
     this.#acknowledged.add(batch);
-    // `checkReceipt` asks for a quorum, which makes the leaf send sooner. Every third batch is not checked, so that the
-    // ordinary timing is tested too.
+    // `checkReceipt` waits for one copy or a quorum, which makes the leaf send sooner. Every third batch is not
+    // checked, so that the ordinary timing is tested too.
     if (batch.number % 3 !== 0)
       this.#parts.note(null, `quorums ${await checkReceipt(batch, receipt, this.space.results)}`);
   }

@@ -477,7 +477,7 @@ export class Device {
 
   #caught(who: string, error: unknown): void {
     // During a fault of the storage, an action may fail with `StorageFull` or `StorageFailed`, because a page cannot
-    // keep a file's contents until the fault ends. It must keep its batches, which `Copy` checks.
+    // keep a file's contents until the fault ends. The page must still keep its batches, which `Copy` checks.
     const isFaulty = this.process.scheduler.nowMs <= this.#faultEndMs || this.#browser?.databases.fault !== undefined;
     const expected = this.named.some(({ space }) => space.isDeleted)
       ? ([...EXPECTED_OF_ACTIONS, 'SpaceDeleted'] as const)

@@ -1,8 +1,8 @@
 /**
  * One run of `testApp`: starts the members and devices, plays a story, heals all faults, and checks the laws.
  *
- * story.ts generates the steps of a story, and laws.ts lists the laws by number. Each process has a *line*, which is
- * its connection to the network (network.ts).
+ * story.ts generates the steps of a story, and laws.ts lists the laws by number. Each member and each device has a
+ * *line*, which is its connection to the network (network.ts).
  *
  * Tests and users keep a story as its seed and step numbers (test/support/test-app/recorded-stories.ts). A change to
  * the timing or to the random draws can make such a story miss its bug.

@@ -248,8 +248,8 @@ export class Cluster {
     const { length } = this.nodes;
     let most = EVENTS_MAX * Math.max(1, length / NODES_FEW);
     if (this.isLarge) {
-      // A large cluster runs for minutes, because a quiet link has a heartbeat only once in `restMs`. It also opens a
-      // link for each pair of members. So the count starts again in each span.
+      // A large cluster runs for minutes, because a quiet link has a heartbeat only once in `restMs`. So the count
+      // starts again every `LARGE_WINDOW_MS`. The limit is also higher, because each pair of members opens a link.
       if (this.nowMs >= this.#countedSinceMs + LARGE_WINDOW_MS)
         [this.#eventCount, this.#countedSinceMs] = [0, this.nowMs];
       most += EVENTS_A_PAIR * length ** 2;

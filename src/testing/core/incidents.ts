@@ -13,7 +13,7 @@ import type { Setup, Step } from './schedule.ts';
 /** When every member must suspect one that hangs, or several that fail together. */
 const ONE_MS = 7_000;
 const MANY_MS = 13_000;
-/** The same for a single link that fails. If it is quiet, nobody misses a heartbeat until 25 s have passed. */
+/** The same for a single link that fails. If it is quiet, its next heartbeat may not be due for 25 s. */
 const LINK_MS = 31_000;
 /** When no member may be suspect any more, after a fault has ended. */
 const RECOVERY_MS = 10_000;

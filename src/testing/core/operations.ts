@@ -5,7 +5,7 @@
  * Each operation names a *place*, which is a key or a field in nested maps: "x", "x/tags", "x/address/street". Any
  * place can hold any type.
  *
- * Operations are saved as JSON with their schedules, so the names of `Operation` and its fields must not change.
+ * Operations are saved as JSON with their schedules, so the values of `op` and the field names must not change.
  */
 import type { Edit } from '../../../crdts/engine/engine.ts';
 import { type Host, Place, removalsUnder } from '../../../crdts/handles/handles.ts';

@@ -19,8 +19,8 @@ export type TokenRefusal = () => Error | undefined;
 
 export class RemoteSessions {
   /**
-   * The id of this member. The ids of its sessions must begin with it, because other members find the member to relay a
-   * request to from that prefix (src/api/http/routes/feeds.ts).
+   * The id of this member. The ids of its sessions must begin with it, because that prefix tells other members where to
+   * relay a request (src/api/http/routes/feeds.ts).
    */
   readonly node: string;
   readonly #sessions = new Map<string, RemoteSession>();

@@ -28,7 +28,7 @@ import {
 
 /**
  * The codes with which a member closes a tunnel without running its request. Members of other releases send them too,
- * so they must not change. After any other code, a write counts as one that may have run.
+ * so they must not change. After any other code, a write that was sent in full may have run.
  */
 const REFUSALS: ReadonlySet<string | undefined> = new Set([NOT_RUN, 'Refused', 'SpacesOff']);
 

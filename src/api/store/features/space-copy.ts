@@ -287,7 +287,7 @@ export class SpaceCopy implements NodeCopy, SharedCopy {
     return engine.clock.contains(events);
   }
 
-  /** It repairs only the records. Loading the copy has corrected its row in src/core/spaces/directory.ts already. */
+  /** Repairs only the records. Loading the copy has corrected its directory row (src/core/spaces/directory.ts). */
   async repair(signal: AbortSignal | undefined): Promise<string | undefined> {
     // A repair needs a connected holder. Without one, its report says so.
     await this.space.synced({ timeoutMs: QUORUM_TIMEOUT_MS, signal }).catch(() => {});

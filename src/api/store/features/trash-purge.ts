@@ -3,8 +3,9 @@
  * devices have begun. It works from descriptions, so a member needs no code of the app.
  *
  * A row's *mark* is its register `~trashed`. Its *note* is the member's local entry for it, with the time at which the
- * member got the mark (trash-notes.ts). A *slice* is the work of one turn of the event loop. A holder's *rank* is its
- * position among the holders, sorted by id. An event is *late* if the clock of the purge lacks it.
+ * member got the mark (src/core/replica/trash/trash-notes.ts). A *slice* is a limited amount of work, after which the
+ * purge flushes and yields. A holder's *rank* is its position among the holders, sorted by id. An event is *late* if
+ * the clock of the purge lacks it.
  *
  * It goes from the top down. A row is replaced by the flag `~purged`, then its children are, and then the flag goes:
  *

@@ -11,7 +11,8 @@
  * A *standing reserve* is an amount that a leaf keeps in its share. After a take, it asks the members for a *refill*. A
  * *gift* is the write that moves a part of a share to another replica.
  *
- * Released bundles call members of this class by name, as `host.stocks`, so those must not change (frozen-names.ts).
+ * Released bundles call some members of this class by name, so those must not change (`store.host.stocks` in
+ * src/api/store/frozen-names.ts).
  */
 import type { Edit } from '../../../../crdts/engine/engine.ts';
 import { HearsayError, hasCode } from '../../../../crdts/errors/error.ts';

@@ -99,8 +99,8 @@ export class View extends Handles<Write, ViewHost> {
 }
 
 /**
- * Forwards every call to the store and adds the view's options to writes. Released bundles call its members by name, so
- * those must not change (frozen-names.ts).
+ * Forwards every call to the store and adds the view's options to writes. Released bundles use this host too, so the
+ * names that frozen-names.ts lists for `WritingHost` must not change here either.
  */
 class HostWithWriteOptions implements ViewHost {
   readonly #store: WritingHost;

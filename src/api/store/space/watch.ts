@@ -2,7 +2,7 @@
  * Change feeds for apps: `for await (const item of store.watch('user:'))`. The pure logic is in
  * src/core/replica/data/feed.ts, which defines a *walk* and a *listing*. This file adds the promises and builds the
  * items that apps see. An *eviction* is a leaf's removal of the keys that it no longer holds
- * (src/api/store/space/cursor.ts).
+ * (src/core/replica/leaves/holding.ts).
  *
  * A watch reads changes from its feed in groups, called pages. It reads a page only while the app is waiting for an
  * item, so a slow app uses no more memory than the feed's buffer. It also reads only between batches of writes, never

@@ -13,7 +13,8 @@
  * object or too long for a key, a set is too large, or it shows a default that varies. Such a row keeps a stale mark, so queries read it directly.
  *
  * src/core/replica/data/index-sets.ts explains stale marks, which are unrelated to the mark of the trash (`~trashed`).
- * Entries and the numbers of the indexes are stored. To change what they hold, raise `LAYOUT_VERSION` in signature.ts.
+ * Entries and the numbers of the indexes are stored. To change what they hold, raise `LAYOUT_VERSION` in signature.ts,
+ * or `WORDS_VERSION` if only the keys of words change.
  */
 import { readStored } from '../../../../crdts/errors/corruption.ts';
 import { DEADLINE_SUFFIX } from '../../../../crdts/deadlines/deadline-path.ts';

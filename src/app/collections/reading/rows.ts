@@ -171,7 +171,7 @@ export class RowReader {
   /**
    * True if the only fields of the schema that have values are sets and stocks. Without `id`, those count as leftovers
    * although the row has no `~edited`, because two kinds of write do not set that flag. A refused removal brings its
-   * elements back, also into a row that its writer has deleted since. And the handle of a stock adds to it directly.
+   * elements back, also into a row that its writer has deleted since. The other is an addition by a stock's handle.
    */
   #hasOnlyRemains(fields: FieldValues): boolean {
     const filled = this.#columns.filter(([suffix, { type }]) =>

@@ -11,7 +11,7 @@
  *
  * A member that reverts a refused write is not another writer. Its *compensating writes* are of two kinds, and either
  * may come alone: a tombstone with the timestamp 0, and a *compensating value*, which is the earlier value under a new
- * dot. That keeps the timestamp of its original, by which a trace recognises it
+ * dot. Such a value keeps the timestamp of its original, by which a trace recognises it
  * (docs/internals/decisions/0026-write-rules.md).
  *
  * undo.ts defines *batch* and *step*, and introduces Ann and Bob.

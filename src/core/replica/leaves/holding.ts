@@ -48,10 +48,10 @@ const SLICE_RECORDS = 500;
 /** The next slice waits while more than this many batches are not durable. */
 const BATCHES_AHEAD = 2;
 
-/** The stored key of `evictionNumberIn`. */
+/** This key is stored, and `HOLDING_KEYS` in src/runtime/backup/format.ts repeats it. It must not change. */
 const EVICTION_NUMBER: Key = 'h\0\0E';
 
-/** The code and the reason of a `bye`. Peers of all releases act on the code, so it must not change. */
+/** The code and the reason of a `bye`. The code is transmitted, and peers act on it, so it must not change. */
 const CHANGED = ['PrefixesChanged', 'This leaf changed its prefixes.'] as const;
 
 export interface HoldingParts {
@@ -359,7 +359,7 @@ export class Holding {
 
 const keyIn = ({ shard }: Engine): Key => kindPrefix('h', shard);
 
-/** The stored form. Other releases read it, so the positions must not change. Earlier ones omit `asked`. */
+/** The stored form. Other releases read it, so the positions must not change. */
 type Saved = [wanted?: Prefixes, leaving?: Prefixes, isLeaving?: boolean, asked?: Prefixes];
 
 function savedIn(engine: Engine): Saved {

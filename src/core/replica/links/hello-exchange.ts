@@ -18,8 +18,7 @@
  * The side that closes a link gives the reason in its `bye`. Unlike other messages, a `bye` does not wait for the disk,
  * because it says nothing about data.
  *
- * The fields of `hello` and the close codes are transmitted, so they must not be renamed. Peers of every release act on
- * some codes, such as `CloneSeen` and `Removed`.
+ * The close codes are transmitted, and peers act on some, such as `CloneSeen` and `Removed`. They must not be renamed.
  */
 import { type Effect, hex, type Role, unhex } from '../../protocol/terms.ts';
 import { Reader, refuseUnless, toByteString, Writer } from '../../../../crdts/encoding/bytes.ts';
@@ -125,8 +124,9 @@ export class HelloExchange {
     const { cluster, comparing, name, nonce, reach } = this.#parts;
     const introduction = identity.introduce(!this.#dialled.has(link) && cluster.isAlone && !identity.isJoining);
     this.#introductions.set(link, introduction);
-    // A leaf offers only on a link with credentials. Without a cluster key, the peer may be a new member that holds the
-    // leaf's hello until it has a cluster, and allows no further message meanwhile (bootstrap.ts).
+    // A leaf sends its clock right after its hello (an `offer`), but only on a link with credentials. Without a cluster
+    // key, the peer may be a new member that holds the leaf's hello until it has a cluster, and allows no further
+    // message meanwhile (bootstrap.ts).
     const isOffering = role === 'leaf' && link.proven !== null;
     const hello: Hello = {
       type: 'hello',

@@ -18,7 +18,7 @@ import type { Peer } from './peer.ts';
 /** With more active links to leaves than this, they share one timer and are not visited after each other's messages. */
 const SHARED_TIMER_LINKS = 16;
 
-/** While links share the timer, each awake link adds this to the time for which a peer may be silent (`graceMs`). */
+/** While links share the timer, each awake link adds this to the time for which an awake leaf may be silent. */
 const GRACE_MS_A_LINK = 10;
 
 export class Links {

@@ -118,7 +118,7 @@ export class QuietLinks {
   }
 
   /**
-   * Tells the failure detector for how long the member may be silent. That is zero unless both sides rest. The newest
+   * Tells the failure detector how much of the member's silence to ignore: none unless both sides rest. The newest
    * ready link decides, because after a restart the member's older link may stay open for a while.
    */
   #excuseSilence(node: string, nowMs: number): void {

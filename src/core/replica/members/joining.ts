@@ -15,7 +15,8 @@
  *
  * Whether this node's data can be relied on is a separate question, which catch-up.ts answers.
  *
- * Entries change rarely, so the table is read in `sweep`, or in `advance` after a system record has changed.
+ * Entries change rarely, so reacting to them stays off the hot path. It happens in `sweep`, or in `advance` after a
+ * system record has changed.
  */
 import type { Effect, Now } from '../../protocol/terms.ts';
 import type { Edit } from '../../../../crdts/engine/engine.ts';

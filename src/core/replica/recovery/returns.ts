@@ -33,10 +33,7 @@ const RETURNED: Key = 'h\0\0sr';
 /** Members that are cut off from each other can name different windows. The leaf must not return to them in turns. */
 const WINDOWS_MAX = 8;
 
-/**
- * The close code for any reconnect in a recovery window. It is this one because released leaves redial at once after
- * it.
- */
+/** The close code for the reconnects of a recovery. Released leaves redial at once after this code. */
 export const RECONNECT = 'PrefixesChanged';
 
 interface Returned {
@@ -206,7 +203,8 @@ export class Returns implements Returning {
     for (const actor of identity.ownActors) removeActor(lost, actor);
     this.onReturned?.(lost.clone());
     lost.removeAll(this.#parts.history.confirmed.replacedDots);
-    // Each link keeps its peer's clock as a difference from the local one, so all must close before that loses dots.
+    // Each link keeps its peer's clock as a difference from the local clock. So all links must close before the local
+    // clock loses dots.
     this.#reconnect();
     const ofMembers = new Set<Path>();
     for (const { actor, n, path } of engine.walk(lost.clone(), Infinity)) {

@@ -43,8 +43,8 @@ export interface Revert {
 }
 
 /**
- * The engine must have all events of both attempts. Takes return to the share of the shareholder `holder`. Throws
- * `RecordDamaged`.
+ * The engine must have all events of both attempts. What the loser took from a stock goes to the share of `holder`.
+ * Throws `RecordDamaged`.
  */
 export function planRevert(engine: Engine, holder: string, loser: Attempt, winner: Attempt): Revert {
   const dots = new Clock();

@@ -114,7 +114,7 @@ export class Members {
     for (;;) {
       signal.throwIfAborted();
       if (this.#closed !== undefined) throw this.#closed;
-      // No `status` event reports the renewal of a token, so an old status is read again.
+      // Not every change of the status causes a `status` event, so an old status is read again.
       if (this.timers.now() - this.#connectivityMs > TICK_MS) this.update();
       const pauseMs = this.#current === undefined ? this.#connect() : Infinity;
       if (this.#current?.connection.scope !== undefined) return this.#current.connection;

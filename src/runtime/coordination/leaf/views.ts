@@ -31,7 +31,7 @@ interface Entry extends ViewedRows {
   readonly bytes: number;
 }
 
-/** This is also the range's key in `ViewStorage`. Later releases and other tabs read it, and the value of `encode`. */
+/** Also the range's key in `ViewStorage`. Other tabs and later releases read these keys and what `encode` returns. */
 export const rangeKeyOf = ({ kind, name, isPrefix }: RowRange): string =>
   `${kind[0]}${isPrefix === true ? '*' : '='}${name}`;
 

@@ -44,7 +44,7 @@ const USERS_MAX = 10_000;
 /** A longer name or address is left out of the default claims, so that it cannot make the token too large. */
 const CLAIM_CHARS_MAX = 256;
 /**
- * The keys of the provider whose users are named by `sub` alone. Other providers' files are named by `hashOf` their
+ * The keys of the provider whose users are named by `sub` alone. Another provider's file is named by a hash of its
  * issuer. Existing data directories have these names, so they must not change.
  */
 const KEYS_FILE = 'oidc-keys.json';

@@ -18,7 +18,7 @@
  * test/daily/core/replica/compensation-model.test.ts checks those decisions against a model.
  *
  * A *default* or *restored* value is one that nobody has entered: a field's default, or a value that an undo has
- * brought back. It has a reserved timestamp, which other writes of it share (crdts/causality/timestamp.ts).
+ * brought back. It has a reserved timestamp, which it shares with every restore of it (crdts/causality/timestamp.ts).
  */
 import { clockOf, type DotSet } from '../../../../../crdts/causality/clock.ts';
 import { dotNameOf, isDotName } from '../../../../../crdts/records/deleted-names.ts';

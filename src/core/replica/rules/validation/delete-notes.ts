@@ -33,7 +33,10 @@ const SAMPLE_COUNT = 8;
 /** Returns the prefix of the paths in the record's unit. */
 export const unitOf = (path: Path): Path => path.slice(0, endOfName(path, 0) + 1);
 
-/** A note stores the index of its kind, so this order must not change. Nor may the layout in `encode`, or `#pathOf`. */
+/**
+ * A note stores the index of its kind, so this order must not change. The layout in `encode` and the paths from
+ * `#pathOf` are part of the stored format too.
+ */
 const KINDS = ['spent', 'row', 'values'] as const;
 
 export interface DeleteNote {
