@@ -427,16 +427,15 @@ async function introduce(store: Store, options: Settings, credentials: Credentia
     ...(options.redis === undefined ? [] : [['redis', redisUrl(store, options)]]),
     ['try', `${ownCommand().client} set greeting hello${where}`],
   ];
+  const pendingCluster =
+    key === undefined ? 'none yet: it joins the cluster of the first node it connects to' : 'the one that has its key';
   const rows = [
     ['node', `${oneLine(name)} (${node})${role === 'leaf' ? ', a leaf' : ''}`],
     ['data', options.dir],
     ...(key === undefined ? [] : [['key', `${keyFileOf(options.dir)}${isNewKey ? ' (new; keep it secret)' : ''}`]]),
     ...(options.backups === undefined ? [] : [['backups', oneLine(options.backups)]]),
     ...(options.backups === undefined || key === undefined ? [] : [['', KEY_NOTE]]),
-    [
-      'cluster',
-      cluster ?? (credentials.isFounding ? 'new' : 'none yet: it joins the cluster of the first node it connects to'),
-    ],
+    ['cluster', cluster ?? (credentials.isFounding ? 'new' : pendingCluster)],
     ...(options.space === undefined
       ? served
       : [
@@ -447,6 +446,8 @@ async function introduce(store: Store, options: Settings, credentials: Credentia
   ];
   await print(paint(`hearsay ${version}`, 'bold'));
   for (const [label = '', text = ''] of rows) await print(`  ${paint(label.padEnd(10), 'dim')} ${text}`);
+  if (invitation === undefined && options.qr === true && isLoopbackHost(options.host))
+    note('--qr shows no invitation, because other devices cannot reach this --host.');
   if (invitation === undefined) return;
   for (const line of await qrLines(invitation)) await print(line);
   await print(`  Valid for one device, for a day. For another invitation: ${ownCommand().client} invite --app${where}`);
@@ -457,7 +458,10 @@ function joinLine(store: Store, options: Settings, { key, isNewKey }: Credential
   const port = store.port ?? 0;
   const next = port < 65_535 ? port + 1 : 0;
   // Derive the directory from the port, so that it differs from this node's even if this node was started the same way.
-  const elsewhere = isLoopbackHost(options.host) ? ` --dir ./.hearsay-${next} --port ${next}` : '';
+  const place = ` --dir ./.hearsay-${next} --port ${next}`;
+  // In an app, the command is a script that has `--serve`, with which a node listens on all addresses by default.
+  const host = options.serve === undefined ? '' : ` --host ${options.host}`;
+  const elsewhere = isLoopbackHost(options.host) ? place + host : '';
   if (key === undefined) return `${command.start}${elsewhere} --join ${url}`;
   // Output that is not a terminal ends up in a log, which more people can read than the key file.
   const showsKey = isNewKey && isTerminal;

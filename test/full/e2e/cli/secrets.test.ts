@@ -57,6 +57,17 @@ test.skipIf(lanProblem !== undefined)("a new key is not in the output with the s
   expect(output).not.toMatch(SECRET);
 });
 
+test('an app on loopback prints a command that joins on loopback, and says why --qr shows no invitation', async () => {
+  const node = await start(['--serve', app(), '--new', '--host', '127.0.0.1', '--qr']);
+  expect(node.text).toMatch(/to join .* --host 127\.0\.0\.1 /);
+  expect(await node.stop()).toContain('--qr shows no invitation');
+});
+
+test('a node with a key does not claim that it would join any cluster', async () => {
+  const node = await start([], { env: { HEARSAY_KEY: generateKey().text() } });
+  expect(node.text).toMatch(/cluster +the one that has its key/);
+});
+
 test('given keys, tokens and invitations are not in the debug log of a member or a leaf', async () => {
   const member = await start(['--serve', app(), '--new', '--address', 'https://app.test'], {
     env: { HEARSAY_KEY: generateKey().text() },
