@@ -188,7 +188,9 @@ async function nextSteps(
   dir: string,
   recovery: RecoveryOptions | undefined,
 ): Promise<string[]> {
-  const addresses = plan.members.flatMap((member) => member.addresses);
+  // The port is taken from the first address, which should be that of the member with the newest backup.
+  const isNewest = ({ node }: { node: string }): number => Number(node === plan.chains[0]?.node);
+  const addresses = plan.members.toSorted((a, b) => isNewest(b) - isNewest(a)).flatMap((member) => member.addresses);
   const { start, commandFor } = restoredStart(dir, await listeningFlags(addresses, plan.key !== 'none'));
   return [
     `Start it with: ${start}`,

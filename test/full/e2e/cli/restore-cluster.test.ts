@@ -87,6 +87,30 @@ test("last night's backups and the till bring back all orders, and both show the
     expect([await new Client(url).stock(`products/${id}`).get(), stockOf(till, id).get()]).toEqual([left, left]);
 });
 
+test.for(['ann', 'bob'])('the start command has the port of %s, whose backup is restored', async (name) => {
+  const usb = temporaryDir();
+  const member = (own: string, others: string[]): Promise<Store> =>
+    openStore({
+      storage: 'memory',
+      key,
+      name: own,
+      listen: { port: 0 },
+      join: others,
+      ...(own === name && { backups: { dir: usb } }),
+    });
+  const ann = await member('ann', []);
+  await ann.ready();
+  const bob = await member('bob', [ann.address as string]);
+  const backedUp = name === 'ann' ? ann : bob;
+  const { port } = backedUp;
+  await until(() => backedUp.status().members.filter(({ addresses }) => addresses.length > 0).length === 2);
+  await backedUp.backups.take();
+  await Promise.all([ann.close(), bob.close()]);
+  const dir = join(temporaryDir(), 'restored');
+  const { err } = await run(['restore', '--lost-cluster', usb, '--dir', dir, '--yes'], { env });
+  expect(err).toContain(`--port ${port}`);
+});
+
 test('a directory with two chains restores its newest state in both forms, and --yes opens no window', async () => {
   const usb = await backupsOf(30);
   const all = readdirSync(usb).map((name) => join(usb, name));
