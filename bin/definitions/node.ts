@@ -36,7 +36,7 @@ export function defineNode(program: Command): void {
     .option('--key-file <file>', 'file with the cluster key, or set HEARSAY_KEY; the key is saved to DIR/cluster.key')
     .option(
       '--cluster-id <id>',
-      'the cluster to join; "hearsay invite" adds it once the key has changed, so that new members do not found their own',
+      'the cluster to join; "hearsay invite" adds it once the key has changed, so that new members do not create their own',
       parseClusterId,
     )
     .option('--ask-key', 'prompt for the cluster key')

@@ -21,7 +21,7 @@ const clusterOptions = (): Option[] => [
     parseDuration,
   ),
   new Option('--recovery-user <user>', "limit the window to this user's devices; repeatable").argParser(collect),
-  new Option('--allow-incomplete', 'let --yes restore although a backup is damaged or spaces are missing'),
+  new Option('--allow-incomplete', 'let --yes restore although a backup is corrupt or spaces are missing'),
   new Option('--dry-run', 'only show the plan'),
   new Option('-y, --yes', 'do not ask for confirmation; this opens no recovery window'),
 ];

@@ -454,7 +454,7 @@ export type ErrorCode =
    */
   | 'BackupOrder'
   /**
-   * The restore of a lost cluster would lack data: a newer backup is damaged, or some spaces are in none of the backups.
+   * The restore of a lost cluster would lack data: a newer backup is corrupt, or some spaces are in none of the backups.
    * Remedy: Add the backups of the other members, or accept the loss with `--allow-incomplete`.
    */
   | 'BackupIncomplete'
@@ -500,7 +500,7 @@ export type ErrorCode =
   | 'PortInUse'
   /** This user may not listen on the port. Remedy: Use another port. */
   | 'PortForbidden'
-  /** The host is not an address of this machine. Remedy: Correct the host. */
+  /** The host is not an address of this machine, or an invitation would have none that others can reach. Remedy: Correct the host. */
   | 'AddressUnavailable'
   /** The node already maintains connections to 1,000 nodes. Remedy: Join fewer. */
   | 'TooManyPeers'
