@@ -1,7 +1,8 @@
 /**
  * Says why data does not flow, and what to do. It turns the members' contacts (contact.ts) into findings, the likeliest cause first.
  *
- * Invariant: if this node cannot sync with a member that should be on, some finding is `bad`.
+ * Invariant: if this node cannot sync with a member that should be on, some finding is `bad`. A member should be on
+ * unless its contact is `off`. A leaf needs only one connected member, and then reports nothing about the others.
  *
  * One cause gives one finding. A node that reaches nobody more likely has a problem of its own than all others at once, so it
  * blames no member. It suggests removing one only from the side of a majority, because two sides that remove each other become
@@ -33,6 +34,7 @@ interface Group {
   readonly error: string;
 }
 
+/** The problem and the advice for each cause. Findings about members are listed in the order of these properties. */
 const WORDS: Readonly<Record<Cause, (group: Group) => readonly [text: string, todo: string]>> = {
   stalled: ({ names }) => [
     `Connections with ${names} open, but no data crosses them`,
@@ -82,12 +84,15 @@ const WORDS: Readonly<Record<Cause, (group: Group) => readonly [text: string, to
 
 const CAUSES = Object.keys(WORDS) as readonly Cause[];
 
-/** These have the same symptoms whichever side's network has failed. */
+/** Whether the contact looks the same when this node's network has failed as when the other node's has. */
 const isUnanswered = (contact: Contact): boolean => contact === 'silent' || contact === 'no route';
 
 const KEPT = 'Writes are kept, and sync when the network is back. Do not remove members.';
 
-/** Returns nothing if data flows with every member that should be on. `status` must come from `shownStatus`. */
+/**
+ * Returns no findings if data flows with every member that should be on. `status` must come from `shownStatus`
+ * (shown-status.ts), which makes the members' names distinct and disregards links that carry no data.
+ */
 export function networkProblemsOf(status: Status, wording: Wording): Found[] {
   const { state, isRemoved, failure, links } = status;
   // These nodes have no links for a reason of their own, so they cannot tell which members run.
@@ -162,6 +167,7 @@ function memberProblemsOf(status: Status, others: readonly Member[], wording: Wo
   const having = (isWanted: (contact: Contact) => boolean): Member[] =>
     [...contacts].flatMap(([member, contact]) => (isWanted(contact) ? [member] : []));
   const namesOf = (members: readonly Member[]): string => listText(members.map(({ name }) => wording.quote(name)));
+  // `missing` includes the connected members, but it is used only if there are none.
   const missing = having((contact) => contact !== 'off' && contact !== 'not dialled' && contact !== 'connecting');
   const connectedCount = having((contact) => contact === 'connected').length;
   if (connectedCount === 0 && missing.length > 1 && missing.length === having(isUnanswered).length)
@@ -270,6 +276,7 @@ function strangerProblemsOf(status: Status, others: readonly Member[], wording: 
   const memberHosts = new Set(
     targets.flatMap(({ node, addresses }) => (members.has(node) ? addresses.map(hostOf) : [])),
   );
+  // A node that knows no other member depends on these targets, so all their failures are reported.
   const isNeeded = others.length === 0 && status.sync === 'cut off';
   return targets.flatMap((target) => {
     const failure = members.has(target.node) || target.state === 'linked' ? null : dialFailureOf(target);

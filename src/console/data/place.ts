@@ -1,4 +1,7 @@
-/** The location of a value, its form in the URL, and the requests that address it. */
+/**
+ * A *place* is a key, or a field of a map under that key. This file converts a place to and from the parameters of the
+ * console's URL, and sends the HTTP requests that address it.
+ */
 import { isListField } from '../../../crdts/lists/list-fields.ts';
 import { isStockField } from '../../../crdts/stocks/stock-path.ts';
 import { type RemoteSpace, keySegment, type SendOptions, type TypeName, type Value } from '../../api/client/index.ts';
@@ -22,7 +25,9 @@ export const TYPE_LABELS: Readonly<Record<Type, string>> = {
 
 export interface Place {
   readonly key: string;
+  /** The names that lead from the key through nested maps, outermost first. Empty for the key itself. */
   readonly fields: readonly string[];
+  /** A place can hold one value of each type, and this selects one of them. */
   readonly type?: Type | undefined;
 }
 
@@ -43,7 +48,10 @@ export function placeOf({ key, fields = '[]', type = '' }: Params): Place | unde
   }
 }
 
-/** Sends a request to `/v1/keys/{key}`. The client's handles have no pages with cursors, and no list item ids. */
+/**
+ * Sends a request to `/v1/keys/{key}`. The console cannot use the client's handles for this, because they offer neither
+ * result pages with cursors nor the ids of list items.
+ */
 export async function request<Answer extends object>(
   space: RemoteSpace,
   method: string,
@@ -54,12 +62,16 @@ export async function request<Answer extends object>(
   return (await space.request<Answer>(method, path, { ...options, query: { field: fields, type, ...query } })).json;
 }
 
+/** The prefix is part of the stored format of documents, and must match `CHUNKS` in crdts/documents/chunk-path.ts. */
 export const isDocumentField = (name: string): boolean => name.startsWith('~doc:');
 
 /** Returns true for the fields in which a list, a document or a stock is stored. */
 export const isReserved = (name: string): boolean => isListField(name) || isDocumentField(name) || isStockField(name);
 
-/** Returns true if a register's value describes a stored file. Its contents belong to exactly this description. */
+/**
+ * Returns true if a register's value looks like a `FileDescription` (src/core/protocol/files.ts). A file's contents are
+ * stored separately and belong to exactly that description, so the console must not offer to edit such a value.
+ */
 export function isFile(value: Value | undefined): boolean {
   const { file, hash, size, storedMs } = (value ?? {}) as Readonly<Record<string, unknown>>;
   return [file, hash, size, storedMs].map((each) => typeof each).join() === 'string,string,number,number';

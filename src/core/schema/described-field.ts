@@ -1,4 +1,15 @@
-/** Reads and checks the values of one field: with the app's code if this process has it, and otherwise by its description. */
+/**
+ * Reads and checks the values of one field of a collection. It runs the app's own validator (the *code*) if this
+ * process has it. Otherwise it uses the field's *description*, which is the schema as plain data. description.ts
+ * defines both.
+ *
+ * The value that the app *shows* can differ from the *stored* value in two ways. A *transform* is part of a validator,
+ * such as `trim`, and has no inverse. A *conversion* (src/app/collections/schema/conversion.ts) has a function for each
+ * direction. Only the code can apply either.
+ *
+ * Invariant: without the code, `toShown` accepts every value that the app's validator accepts. It accepts others only
+ * if the description has `isPartial`. test/quick/app/collections/schema-description.test.ts checks that.
+ */
 import type { Value } from '../../../crdts/encoding/value.ts';
 import type { FieldCode, FieldDescription, Reading } from './description.ts';
 import { misfitOf } from './value-types.ts';
@@ -12,7 +23,10 @@ export class DescribedField {
     this.#code = code;
   }
 
-  /** If false, `toShown` and `toStored` apply no transform or conversion, and a varying default is undefined. */
+  /**
+   * Whether this process has the app's code. Without it, `toShown` and `toStored` apply no transform or conversion, and
+   * a default that must be computed each time, such as the current time, is undefined.
+   */
   get hasCode(): boolean {
     return this.#code !== undefined;
   }
@@ -28,6 +42,7 @@ export class DescribedField {
     if (isEmpty) return isRequired ? { issue: 'a value is required' } : { value: defaultValue };
     const misfit = misfitOf(accepts, stored);
     if (reference === undefined) return misfit === undefined ? { value: stored } : { issue: misfit };
+    // An optional reference that stores null or '' is empty, as in `ref` (src/app/collections/schema/fields.ts).
     return misfit === undefined ? { value: stored || undefined } : { issue: 'expected the id of a row' };
   }
 

@@ -1,6 +1,9 @@
 /**
- * The heartbeat schedule of one link. src/core/replica/links/heartbeats.ts explains resting, and decides when a link rests. Other
- * code only asks for frequent heartbeats, with `keepActive`, or for one now, with `hurry`.
+ * The heartbeat schedule of one link. A side that waits for nothing may *rest*: its heartbeat announces that the next
+ * one will come late. An *ordinary* heartbeat announces no rest, and a resting peer answers it at once.
+ *
+ * src/core/replica/links/heartbeats.ts explains resting, and decides when a link rests. Other code only asks for
+ * frequent heartbeats, with `keepActive`, or for one now, with `hurry`. All points in time are monotonic time.
  */
 
 export class HeartbeatState {
@@ -34,11 +37,12 @@ export class HeartbeatState {
     return this.#restUntilMs !== null;
   }
 
-  /** The rest that the peer's last heartbeat announced. */
+  /** The duration of the rest that the peer's last heartbeat announced, or 0 if that was an ordinary one. */
   get peerRestMs(): number {
     return this.#peerRestMs;
   }
 
+  /** Call it when the peer's hello shows that the peer understands rests. */
   allowRest(): void {
     this.#mayRest = true;
   }
@@ -61,6 +65,7 @@ export class HeartbeatState {
   hurry(wantsAnswer: boolean): void {
     this.#wantsAnswer ||= wantsAnswer;
     this.#dueMs = 0;
+    // The rest ends too, or `resumeRest` would postpone the heartbeat again.
     if (this.isResting) this.#restUntilMs = 0;
   }
 

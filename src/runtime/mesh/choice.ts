@@ -1,7 +1,11 @@
 /**
- * Decides which nodes this node *wants* a connection to. This file determines which nodes are eligible, and
- * `select` chooses among them. `Choice` is a leaf's, and member-choice.ts extends it. No other file changes
- * `Target.isWanted`.
+ * Decides which nodes this node *wants* a connection to. This file determines which nodes are eligible, and `select`
+ * chooses among them. A leaf uses `Choice` itself, and a member uses the subclass in member-choice.ts. Only these two
+ * classes change `Target.isWanted`.
+ *
+ * A *target* is a node that this node could dial (target.ts), and targets.ts keeps them in a table of limited size. A
+ * target's `book` has its addresses by source: `join` for a URL from the user, `member` for the member list, and
+ * `sighting` for an announcement on the LAN. A *dial round* tries each address of a target once.
  *
  * The member list may contain thousands of nodes that never existed (member-list.ts). A member is therefore *doubtful*
  * if it is known only from that list and has never been linked. If the list is too long to be
@@ -18,7 +22,11 @@ import { type Candidate, membersOfLeaf } from './ranking.ts';
 import { isDoubtful, type Target } from './target.ts';
 import type { Targets } from './targets.ts';
 
-/** The same number of failed dials that marks a member *down* (detector.ts). */
+/**
+ * The same number of failed dials that marks a member *down* (src/core/cluster/detector.ts). It is compared with the
+ * target's *redial penalty*, the exponent of its backoff (src/platform/transport/redial.ts). Each failed dial round
+ * adds one to the penalty, and a refusal raises it above this limit at once.
+ */
 const DOUBTFUL_ROUNDS = 3;
 /**
  * The delay before replacing members that were given up. It doubles each time, until a new member appears or one
@@ -66,11 +74,15 @@ export class Choice {
     }
   }
 
+  /** Returns the ids of the nodes to connect to. This is a leaf's choice of a few members (ranking.ts). */
   protected select(eligible: readonly Target[]): ReadonlySet<string> {
     return membersOfLeaf(eligible.map((target) => this.#candidateOf(target)));
   }
 
-  /** Called after members were given up, with the targets that could be tried instead. A leaf's choice covers that. */
+  /**
+   * Called after members were given up, with the targets that could be tried instead. It does nothing on a leaf, whose
+   * `select` already replaces the members that are no longer eligible.
+   */
   protected tryMore(_targets: Iterable<Target>): void {}
 
   /** Like `tryMore`, for members that were just added to the list. */
@@ -108,8 +120,9 @@ export class Choice {
   }
 
   /**
-   * Creates or updates targets, and returns the members that have one. If the table is full, evicts doubtful targets
-   * whose redial penalty is at least `penaltyMin`.
+   * Creates or updates the targets of these members, and returns the members that have a target. If the table is full,
+   * it evicts targets known only from an announcement, or doubtful ones whose redial penalty is at least `penaltyMin`.
+   * So 0 lets it evict any doubtful target, 1 only those that have failed, and infinity none.
    */
   #name(members: readonly KnownNode[], penaltyMin: number): KnownNode[] {
     let isFull = false;
@@ -156,6 +169,7 @@ export class Choice {
     if (!isHopeless || !this.list.giveUp(target.node as string, this.#parts.timers.now())) return;
     target.isWanted = false;
     this.#parts.rest(target);
+    // Some listed members have no target, so this one makes room for them in the table.
     if (this.list.size > this.#targets.nodeCount) this.#targets.withdraw(target, 'member');
     this.#replaceSoon();
   }

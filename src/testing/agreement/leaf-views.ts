@@ -1,6 +1,13 @@
 /**
- * Watches ranges on a leaf, and checks its filtered view: it holds only decided rows that the token covers, no row goes
- * back while the leaf runs, and it ends equal to the table.
+ * Part of the simulator of agreement. It watches ranges of the agreement table on one leaf, and checks the leaf's
+ * *view*, its local copy of those rows (src/runtime/coordination/leaf/views.ts):
+ *
+ * - The view has only rows that the voters have decided, and that the leaf's token covers.
+ * - No row goes back to an earlier version while the leaf runs.
+ * - Once the faults have ended, the view becomes equal to the leader's table.
+ *
+ * A *row* is an agreed key, a lease or a job, and a *revision* numbers a state of the whole table. The checks compare
+ * the leaf's view with the *ledger* (ledger.ts), which has recorded the members' views by revision.
  */
 import { hasCode } from '../../../crdts/errors/error.ts';
 import { changesBetween, isInRange } from '../../core/agreement/table-rows.ts';
@@ -13,9 +20,12 @@ import type { World } from './world.ts';
 export class LeafViews {
   readonly leaf: Leaf;
   readonly #world: World;
-  /** The rows that each watch has last yielded. */
+  /** The rows that each watch has last yielded, or null if it has yielded nothing yet. */
   readonly #shown = new Map<RowRange, readonly AgreedRow[] | null>();
-  /** For each row, the earliest revision that explains all that the leaf has shown of it since its start. */
+  /**
+   * For each row, the earliest revision that explains all that the leaf has shown of it since its start. A restart
+   * replaces this map, which tells the running watches that they belong to an earlier run of the leaf.
+   */
   #known = new Map<string, { readonly id: RowId; readonly revision: number }>();
 
   constructor(world: World, leaf: Leaf, ranges: readonly RowRange[]) {
@@ -24,14 +34,16 @@ export class LeafViews {
     for (const range of ranges) this.#watch(range);
   }
 
-  /** The saved view may be older than the last one shown. */
+  /**
+   * Restarts the leaf, and forgets what it has shown. The view that it has saved may be older than the last one shown.
+   */
   restart(): void {
     this.#known = new Map();
     this.leaf.restart();
     for (const range of [...this.#shown.keys()]) this.#watch(range);
   }
 
-  /** Call it when the cluster serves, and the rows no longer change. */
+  /** Fails unless all watches come to show the leader's rows. Call it once agreement works and no row changes. */
   async mustCatchUp(): Promise<void> {
     const world = this.#world;
     const differences = (): string[] =>
@@ -60,13 +72,17 @@ export class LeafViews {
         }
       } catch (error) {
         if (known !== this.#known && hasCode(error, ['StorageClosed'])) return;
+        // A watch of a range outside the leaf's token is expected to be refused, and is then no longer checked.
         if (!hasCode(error, ['NotPermitted']) || this.leaf.permits(range.name)) throw error;
         this.#shown.delete(range);
       }
     });
   }
 
-  /** Where ranges nest, a row may be newer than `revision`. */
+  /**
+   * Checks one result of a watch. A row may be newer than `revision`, because the leaf takes each row from the newest
+   * of the nested ranges that cover it. So each row only has to match some view of a member from `revision` on.
+   */
   #check(range: RowRange, { revision, rows }: ViewedRows): void {
     const { leaf } = this;
     const { ledger, timeline } = this.#world;
@@ -78,6 +94,8 @@ export class LeafViews {
         failure('RowLeaked', `${leaf.name} shows the ${rowName(row)}, which is outside its token or range.`);
       ledger.shown(row, `the view of ${leaf.name}`);
     }
+    // This also checks the rows that the leaf does not show, but should have or had before. An absent row has version
+    // 0.
     for (const id of [...rows, ...decided.values(), ...Array.from(this.#known.values(), (each) => each.id)]) {
       if (!leaf.permits(id.name) || !isInRange(id, range)) continue;
       const name = rowName(id);

@@ -1,4 +1,14 @@
-/** The status of agreement as a caller may see it. */
+/**
+ * Builds the node's status (`GET /v1/status`) and the report on agreement (`GET /v1/agreement`), without the parts that
+ * the caller may not see. A part can be restricted in three ways:
+ *
+ * - The token of an app's user (`token.user`) does not get the parts that are about operating the node.
+ * - Only a caller with the mode `admin` gets the parts that name the devices or keys of any user.
+ * - The lists of leases, queues and feeds, and `stock.spaces`, are filtered by what the caller's token covers.
+ *
+ * `statusOf` passes every other field of `store.status()` on to each caller that may read, so a new field that is
+ * sensitive must be removed there. The field names and the schema titles are part of the public HTTP API.
+ */
 import { phaseOf } from '../../../core/cluster/key-rotation.ts';
 import { runningNodeOf } from '../../types/running-node.ts';
 import type { Status } from '../../types/responses.ts';
@@ -13,6 +23,7 @@ const JOB_COUNTS = { delayed: COUNT, ready: COUNT, claimed: COUNT, dead: COUNT }
 
 export const QUEUE_DEPTH = object({ name: TEXT, ...JOB_COUNTS }, { title: 'QueueDepth' });
 
+/** The schema of `AgreementReport` for the OpenAPI document. Change it together with that type. */
 export const REPORT = object(
   {
     state: oneOf('off', 'available', 'unavailable', 'conflict'),
@@ -36,7 +47,10 @@ export const REPORT = object(
   { title: 'AgreementReport', description: '`AgreementReport` in the library.' },
 );
 
-/** Lists only the leases and queues under the caller's prefixes. Returns undefined on a leaf. */
+/**
+ * Returns the report on agreement, or undefined on a leaf. It lists only the leases and queues under the caller's
+ * prefixes. Its counts are not filtered.
+ */
 export function reportOf(
   { store, caller: { prefixes } }: Call,
   { role } = store.status(),
@@ -50,7 +64,7 @@ export function reportOf(
 /** Returns the node's status. It has `agreement` only if that is on or has failed, and `spaces` once they are enabled. */
 export function statusOf(call: Call): Status {
   const { recovery, turnedAway, ...own } = call.store.status();
-  // The provider's errors name internal addresses, which are not for an app's users.
+  // The errors of the sign-in provider name internal addresses, which an app's users must not see.
   const oidc = call.caller.token?.user === undefined ? call.context.oidc?.status : undefined;
   const feeds = own.state === 'open' ? visibleFeeds(call) : [];
   const isOperator = own.state === 'open' && call.caller.token?.user === undefined;
@@ -69,10 +83,12 @@ export function statusOf(call: Call): Status {
     ...(keyRotation !== 'single' && { keyRotation }),
     ...(feeds.length > 0 && { feeds }),
     ...(backups && { backups }),
-    // It names the devices of all users, and tells when rules are not asked.
+    // `recovery` names the devices of all users, and reveals when members accept data without the write rules.
+    // `turnedAway` names other users too.
     ...(recovery && call.caller.mode === 'admin' && { recovery }),
     ...(turnedAway && call.caller.mode === 'admin' && { turnedAway }),
-    // A duplicate names a key of any space.
+    // A warning of the kind `duplicate` is about a retried write that two members have applied. It names the key, which
+    // may be in a space that the caller's token does not cover.
     ...(warnings && { warnings: warnings.filter(({ kind }) => kind !== 'duplicate' || call.caller.mode === 'admin') }),
   };
   const agreement = reportOf(call, status);

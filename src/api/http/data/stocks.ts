@@ -14,12 +14,17 @@ import type { ApiStore } from '../../types/api-store.ts';
 import { invalidRequest } from '../request.ts';
 import { batchingHostOf } from './store-host.ts';
 
-/** The errors of a take. */
+/** The error codes of a take that finds too little. Routes list them in `codes`, for the API's documentation. */
 export const SHORTAGE_CODES = ['SoldOut', 'ShareUnreachable'];
 
+/** A stock is stored as reserved fields of a map (crdts/stocks/stock-path.ts). `map` is the path of that map. */
 export const hasStock = (host: Host<unknown>, map: Path): boolean => new Ledger(host, map).exists;
 
-/** Runs `work` while no connected member imports or recounts stocks, and after this one has caught up with them. */
+/**
+ * Runs `work` while no connected member imports or recounts stocks, and after this member has caught up with them. An
+ * import or a recount writes the difference from the current amount, so two at once would apply it twice
+ * (src/api/store/space/stock-turns.ts). If the store's host has no such turns, `work` runs at once.
+ */
 export const inStockTurn = <Result>(
   store: ApiStore,
   signal: AbortSignal,
@@ -39,16 +44,20 @@ export function checkUnchanged(host: Host<unknown>, map: Path, value: Value | un
   throw new HearsayError('TypeMismatch', text, { key, ...(field !== undefined && { field }) });
 }
 
-/** Throws `InvalidRequest` if one of the fields is a record of a stock. */
+/** Throws `InvalidRequest` if one of the names is that of a reserved field, in which a stock's ledger is stored. */
 export function refuseLedger(fields: readonly string[]): void {
   const field = fields.find(isStockField);
   if (field === undefined) return;
   throw invalidRequest(`The field ${JSON.stringify(field)} is part of a stock. Use type=stock to add, take or delete.`);
 }
 
-/** Throws `InvalidAmount`. Unlike the handle's error, this one says which of a request's stocks it is about. */
+/**
+ * Checks the amount with which an assignment creates a stock, and throws `InvalidAmount` if it is out of range. Unlike
+ * the error of `StockHandle`, this one says which of a request's stocks it is about.
+ */
 export function checkFirstAmount(map: Path, amount: number | bigint): void {
   if (amount >= 0 && amount <= Number.MAX_SAFE_INTEGER) return;
+  // `parsePath` needs the path of a record, and a map's path is only a prefix. So its type byte is replaced.
   const { key, fields } = parsePath(typed(map.slice(0, -1), 'register'));
   const place = [key, ...fields].map((name) => JSON.stringify(name)).join(', field ');
   const text = `The stock at ${place} must be a whole number from 0 to 2^53 − 1, not ${amount}.`;

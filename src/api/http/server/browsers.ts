@@ -3,13 +3,17 @@
  *
  * A page from any site can make the visitor's browser connect to 127.0.0.1. There are three attacks:
  * - *Cross-site requests*: a form or `fetch` to http://127.0.0.1:7717. Browsers send the page's origin in `Origin` and
- *   its relation to the node in `Sec-Fetch-Site`. Any origin but the node's own is rejected. The API also requires the
- *   content type application/json, which a form cannot send.
+ *   its relation to the node in `Sec-Fetch-Site`. Other origins than the node's own are rejected, with the exceptions
+ *   below. The API also requires the content type application/json, which a form cannot send.
  * - *WebSockets* to ws://127.0.0.1:7717 are not subject to CORS, so the upgrade checks `Origin` too.
  * - *DNS rebinding*: evil.example resolves to 127.0.0.1, so the browser treats the page as same-origin. The `Host`
  *   header still says evil.example, so only loopback names and the node's own address are accepted.
  *
- * Programs other than browsers send no `Origin` and are not restricted here.
+ * A page that must prove a token or the cluster key may use any host name. It may also have an origin that the operator
+ * has allowed, or that of another member. docs/reference/HTTP-DETAILS.md lists the allowed pages under "Origins".
+ *
+ * callers.ts applies these checks to requests of the API, and src/api/store/page-admission.ts to connections for sync.
+ * Programs other than browsers send no `Origin`, and so pass the checks of the origin.
  */
 import type { IncomingMessage } from 'node:http';
 
@@ -38,6 +42,10 @@ export const originOf = ({ headers }: IncomingMessage): string | undefined => he
 /** Headers by which a proxy marks a forwarded request. A page cannot add them to a WebSocket or a form. */
 const PROXY_HEADERS = ['forwarded', 'x-forwarded-for', 'x-real-ip', 'via'] as const;
 
+/**
+ * Whether a proxy has forwarded the request. A proxy on this machine makes remote clients look local, so callers.ts
+ * demands a token for such a request. Any program can send these headers, so they must never replace a token.
+ */
 export const isProxied = ({ headers }: IncomingMessage): boolean =>
   PROXY_HEADERS.some((name) => headers[name] !== undefined);
 
@@ -51,6 +59,8 @@ export const isEncrypted = ({ socket }: IncomingMessage): boolean =>
  */
 export function isForeignPage(request: IncomingMessage, isAnyHostSafe: boolean): boolean {
   const { origin, host, 'sec-fetch-site': site } = request.headers;
+  // `none` means that the user made the request, as by typing the address. `same-site` includes other ports of this
+  // host, so it counts as foreign.
   if (site !== undefined && site !== 'same-origin' && site !== 'none') return true;
   if (origin === undefined) return false;
   // A proxy that terminates TLS forwards the request of an https page in plain HTTP.
@@ -61,7 +71,10 @@ export function isForeignPage(request: IncomingMessage, isAnyHostSafe: boolean):
 }
 
 export interface Pages {
-  /** Allowed page origins, in addition to the one that matches `Host`. */
+  /**
+   * The origins that `--cors` allows, in addition to the one that matches `Host`. They count only with `hasKey`,
+   * because an allowed page must still prove a token, and a node without a key cannot verify one.
+   */
   readonly origins: readonly string[];
   /** Whether a member may have served a page of this origin (cluster-origins.ts). */
   readonly isOfCluster?: ((origin: string) => boolean) | undefined;
@@ -79,6 +92,7 @@ export function refusalOfUpgrade(
   const origin = originOf(request);
   if (hasKey && origins.includes(origin ?? '')) return undefined;
   if (!isForeignPage(request, hasKey)) return undefined;
+  // A page that another member has served may fail over to this node. Without a key, `Host` must be safe as well.
   if (origin !== undefined && (hasKey || isOwnHost(request)) && isOfCluster?.(origin)) return undefined;
   return `A web page from ${origin ?? 'another site'} may not connect to this node${hasKey ? '' : ', which has no key'}.`;
 }

@@ -4,8 +4,9 @@
  * The files are polled and compared by content. A watch would miss most renewals: certbot replaces symbolic links,
  * Kubernetes swaps a link to their directory, and a network file system reports nothing.
  *
- * The certificate in use stays until both files are a valid pair. They never change at the same instant, so a problem is
- * logged only if the next check finds it too, and then once.
+ * The certificate in use stays until both files are a valid pair. A renewal never changes the two files at the same
+ * instant, so one check may find a mismatch. A problem is therefore logged only when two checks in a row find it, and
+ * is not logged again while it lasts.
  */
 import { resolve } from 'node:path';
 import { idleTimers, type Timers } from '../../../platform/system/timers.ts';

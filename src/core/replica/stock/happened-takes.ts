@@ -6,6 +6,12 @@
  * For example, a till takes 2 teapots and writes the key `order:18` in the same batch. The note has the stock, the
  * time, the till's id, the amount 2 and the key `order:18`. Only the member that accepts a batch sees it whole, so that
  * member writes the note.
+ *
+ * A *line* is one counter of a stock's ledger (crdts/stocks/stock-path.ts). Each shareholder has a line that sums its
+ * takes that had already happened, so an increase of that line is such a take.
+ *
+ * A note is a replicated system record, which members of other releases read too. Its path and its field names are
+ * therefore a stored format. take-notes.ts also returns the fields, except `stock`, as the public type `HappenedTake`.
  */
 import type { Dot } from '../../../../crdts/causality/dot.ts';
 import type { Edit, Engine } from '../../../../crdts/engine/engine.ts';
@@ -26,6 +32,7 @@ const NOTE_MS = 30 * 86_400_000;
 /** The most keys of its batch that a note names. */
 const KEYS_MAX = 4;
 
+/** The entries of a record before and after a write. The record need not be a line: `accepting` gets a whole batch. */
 interface LineChange {
   readonly path: Path;
   readonly before: readonly Entry[];
@@ -58,6 +65,7 @@ export class HappenedTakes {
 
   /** Call for every change to a record. It collects this member's own takes for `written`. */
   changed(path: Path, before: readonly Entry[], after: readonly Entry[]): void {
+    // Every line is a counter, and a counter's path ends in `\0c`. This cheap test avoids parsing most other paths.
     if (path[0] === SYSTEM || !path.endsWith('\0c')) return;
     const isNew = ({ actor, n }: Entry): boolean =>
       actor === this.#engine.actor && !before.some((old) => old.actor === actor && old.n === n);
@@ -71,11 +79,13 @@ export class HappenedTakes {
     for (const change of this.#own.splice(0)) this.#note(change, paths);
   }
 
+  /** Writes the note for one take, and removes the stock's oldest notes. `batch` has the paths of the take's batch. */
   #note({ path, before, after }: LineChange, batch: readonly Path[]): void {
     const { map, line } = stockRecordAt(path)!;
     const latest = ofKind(after, 'live').toSorted((a, b) => b.time - a.time)[0];
     const amount = Number(counterValue(after) - counterValue(before));
     if (latest === undefined || amount <= 0) return;
+    // The note names the batch's other keys, such as that of an order, and leaves out the keys that hold its stocks.
     const ofUser = batch.filter((each) => each[0] !== SYSTEM);
     const ofStocks = new Set(ofUser.filter((each) => stockRecordAt(each) !== null).map((each) => nameAt(each, 0)));
     const keys = [...new Set(ofUser.map((each) => nameAt(each, 0)))]
@@ -83,10 +93,12 @@ export class HappenedTakes {
       .slice(0, KEYS_MAX);
     const [shareholder, atMs, nowMs] = [line!.writer, wallMsOf(latest.time), this.#wallMs()];
     // Notes are sorted by the time in their name, and only the latest are kept. That time is limited to the present, or
-    // a device whose wall clock is ahead would push out the notes of all others for good.
+    // a device whose wall clock is ahead would push out the notes of all others for good. The time has a fixed width so
+    // that names sort by it. The shareholder and the dot's number tell apart takes of the same millisecond.
     const name = digits(Math.min(atMs, nowMs), 14) + shareholder + latest.n;
     const note = { stock: nameOf(map), atMs, holder: shareholder, amount, keys };
     this.#write(setRegister(prefixOf(map) + name, note, nowMs + NOTE_MS));
+    // With the time 0, `notesAt` also returns the expired notes that are still stored, so they count for the limit.
     for (const [old] of notesAt(this.#engine, map, 0).slice(NOTES_MAX)) this.#write(removeRecord(old));
   }
 

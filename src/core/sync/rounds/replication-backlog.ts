@@ -3,9 +3,16 @@
  *
  * A member sends everything. A leaf sends its own writes, and those of other writers where its access rights allow.
  * Some events in a leaf's clock can therefore reach the peer only from a member: membership records, writes to keys
- * outside the leaf's rights, notices, and events that were overwritten before they reached the leaf. Those are not in the
- * leaf's backlog, so a leaf counts as in sync with a member that lacks only such events. The same holds for the events
- * that are deferred (sender.ts), and for those that a member has declined (author-wait.ts), but `backlogOf` counts the latter.
+ * outside the leaf's rights, notices of refused writes, and other writers' events that were overwritten or removed. The
+ * code calls these events *not ours*. They are not in the leaf's backlog, so a leaf counts as in sync with a member
+ * that lacks only such events.
+ *
+ * A leaf also counts as in sync if the member lacks events that it has deferred (sender.ts) or declined
+ * (author-wait.ts). Those states can end, so such events are not cached as not ours. `backlogOf` leaves out the
+ * deferred events, but counts the declined ones.
+ *
+ * Only `isDelivered` finds out which events are not ours, and `backlogOf` uses what it has cached. A call of
+ * `isDelivered` is therefore useful even if its result is ignored.
  */
 import { Clock, dotCountOf } from '../../../../crdts/causality/clock.ts';
 import type { Actor } from '../../../../crdts/causality/dot.ts';
@@ -34,13 +41,20 @@ export class ReplicationBacklog {
     this.#core = core;
   }
 
-  /** Whether the peer has everything that it can get from here. `noted` limits the check to an earlier local clock. */
+  /**
+   * Whether the peer has everything that it can get from this replica. `noted` is an earlier copy of the local clock,
+   * and limits the check to the events in it.
+   */
   isDelivered(link: Link, noted?: Clock): boolean {
+    // A member does not update the peer's clock on a parked link to an idle leaf (src/core/replica/links/parking.ts).
+    // The link records instead whether any of the leaf's records may have changed.
     if (link.parking !== null) return link.isSettled;
-    // The member may lack a delete that no event here shows.
+    // This leaf is sending its data back to a cluster that was restored (src/core/replica/recovery/returns.ts). Until
+    // that is done, the member may lack a delete that the difference of the clocks does not show.
     if (link.isReturning) return false;
     const { behind } = link.peer;
     if (behind.isEmpty) return true;
+    // `behind` has all dots that the peer lacks. On a quiet link, `lacking` omits those that it will get from others.
     const lacking = noted === undefined ? link.lacking : behind.intersect(noted);
     if (lacking.isEmpty || this.#core.role === 'member') return lacking.isEmpty;
     return this.#areNoneOurs(link, lacking);
@@ -57,6 +71,7 @@ export class ReplicationBacklog {
     return dotCountOf(backlog);
   }
 
+  /** On a leaf: whether none of the events in `lacking` must be sent. Adds those that it cannot send to `#notOurs`. */
   #areNoneOurs(link: Link, lacking: Clock): boolean {
     const { engine, identity } = this.#core;
     const notOurs = this.#notOurs.get(link.peer) ?? new Clock();
@@ -75,7 +90,8 @@ export class ReplicationBacklog {
           rest.remove(actor, n, n);
         }
     }
-    // The remaining events were overwritten or removed. A leaf's round still completes its own, but not other writers'.
+    // The remaining events are not in the dot index, so they were overwritten or removed. The leaf's own are still in
+    // the backlog, because the end of its next round adds them to the member's clock. Those of other writers are not.
     for (const actor of [...rest.actors()]) {
       if (identity.isOwn(actor)) return false;
       for (const { from, to } of rest.intervalsOf(actor)) notOurs.add(actor, from, to);

@@ -26,6 +26,7 @@ export const UPLOAD_STALL_MS = 2_000;
 
 /** The part of `Uploads` through which the links of one leaf take turns. */
 interface Shared {
+  /** The link to the member that currently validates the leaf's batches. It may have closed since it was chosen. */
   validatingLink: Link | null;
 }
 
@@ -44,7 +45,10 @@ export class Turn {
     this.#shared = shared;
   }
 
-  /** Asks for the turn to send the event `first`. Returns the time from which this link may send, or 0 for at once. */
+  /**
+   * Asks for the turn to send `first`, the earliest event that this link still has to upload. Returns 0 if the link may
+   * send now. Otherwise it returns the monotonic time at which the link should ask again.
+   */
   request(first: Dot, nowMs: number): number {
     const link = this.#link;
     const shared = this.#shared;

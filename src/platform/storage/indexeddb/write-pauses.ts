@@ -1,8 +1,10 @@
 /**
- * Lets background work wait for a pause in a store's writes. A write takes several tasks and one transaction. Work that
- * only yields between its own tasks would delay each of those.
+ * Lets background compaction (block-pass.ts) wait for a pause in a store's writes. A write takes several tasks of the
+ * event loop and one IndexedDB transaction. Background work that only yielded between its own tasks would delay each of
+ * those steps.
  *
- * A write only sets a field. The timer runs only while work waits, so a pause may be noticed up to its length too late.
+ * To keep writes cheap, a write only sets `#state` and restarts no timer. The timer runs only while background work
+ * waits in `watch`, so a pause may be noticed up to `pauseMs` late.
  */
 import { idle } from '../../system/timers.ts';
 
@@ -25,7 +27,10 @@ export class WritePauses {
     this.#state = 'written';
   }
 
-  /** Resolves after `pauseMs`, or at `interrupt`. Only one may run at a time. */
+  /**
+   * Resolves after `pauseMs`, or at `interrupt`, whether or not there was a write meanwhile. The caller must then check
+   * `isPaused`, and watch again if that is false. Only one watch may run at a time.
+   */
   watch(pauseMs: number): Promise<void> {
     this.#state = 'watching';
     return new Promise((resolve) => {
@@ -38,6 +43,7 @@ export class WritePauses {
     });
   }
 
+  /** Ends the running `watch` early, without counting it as a pause. */
   interrupt(): void {
     this.#endWatch();
   }

@@ -1,11 +1,15 @@
 /**
- * Makes writes whose order is evident from their values, and checks what a feed delivers against them.
+ * Part of the simulator of change feeds. It makes writes whose order is evident from their values, and checks what a
+ * feed delivers against them. The *sink* (sink.ts) is the data that a consumer has built from the deliveries. A
+ * simulated run can fail with these codes:
  *
- *     WentBack   a key is delivered in an older state than before, or a space after its deletion
- *     NotCaughtUp  a batch says that the feed has caught up, and a write that it had to find is missing
- *     Diverged   at rest, the delivered data is not the cluster's
+ *     WentBack     a key is delivered in an older state than before, or a space after its deletion
+ *     NotCaughtUp  the feed says that it has caught up, but the sink lacks a write that a quorum had acknowledged
+ *     Diverged     at rest, the sink differs from the cluster's data (the callers of `differenceIn` report this)
  *
- * The counters `g…` only grow. Each key `t…` is set once, and deleted at most once.
+ * A key's name gives its type. The counters `g…` only grow. Each register `t…` is set to 1 once, and deleted at most
+ * once. The same spaces also get the writes of ../workload.ts: the set `s`, the counter `n` and other registers. Their
+ * values show no order, so only `differenceIn` checks them. `valuesOf` must know every name that is not a register's.
  */
 import { Engine } from '../../../../crdts/engine/engine.ts';
 import { Handles } from '../../../../crdts/handles/handles.ts';
@@ -19,14 +23,17 @@ import type { World } from '../world.ts';
 import { HOME } from './host.ts';
 import type { Sink } from './sink.ts';
 
-/** The life of a key `t…`. The times are those at which a quorum had acknowledged the write. */
+/** The life of a key `t…`. The times are those at which a quorum had acknowledged the write, or else infinity. */
 interface Life {
   setMs: number;
   isDeleting: boolean;
   deletedMs: number;
 }
 
-/** A key `t…` ranks 1 while it exists and 2 afterwards. A counter's rank is its value. */
+/**
+ * A *rank* orders the states of a key, and must never fall from one delivery to the next. A key `t…` has the rank 1
+ * while it exists, and this rank afterwards. A counter's rank is its value.
+ */
 const DELETED = 2;
 
 export class Audit {
@@ -79,10 +86,15 @@ export class Audit {
 
   // ---------------------------------------------------------------- checking
 
-  /** False in the cases that docs/internals/SPACES.md lists under "What is not promised". */
+  /**
+   * Whether the guarantees of quorums still hold for the space. It is false after the faults that
+   * docs/internals/SPACES.md lists under "What is not promised". `WentBack` and `NotCaughtUp` are then not reported.
+   */
   isPromised(space: string): boolean {
     const { doQuorumsOverlap, removed, copies, counts } = this.#world;
     const { writes, hasLostDeletion } = this.#world.ledgerOf(space);
+    // With at least 3 copies, a quorum write is on at least 2 holders, so it survives the removal of one. `counts` has
+    // every number of copies that was asked for during the run.
     const hasSpare = [copies, ...counts].every((count) => count !== 'all' && count >= 3);
     const isForgotten = writes.some((write) => write.isForgotten && write.lostCount > 0);
     return doQuorumsOverlap && !hasLostDeletion && !isForgotten && (removed.size === 0 || hasSpare);
@@ -90,6 +102,7 @@ export class Audit {
 
   /** Applies a change to the sink, and checks it against all earlier ones. */
   apply(sink: Sink, change: FeedChange): void {
+    // The named space `HOME` stands in for the default space, which is not simulated (host.ts).
     const space = change.type === 'reset' ? HOME : (change.space ?? HOME);
     if (change.type === 'space-deleted') this.#deletedSpaces.add(space);
     else if (this.#deletedSpaces.has(space) && this.isPromised(space))
@@ -127,7 +140,10 @@ export class Audit {
   }
 }
 
-/** Reads through the handles, which share no code with a feed's pages. */
+/**
+ * Returns the JSON of each value under `prefix`. It reads through the handles, which share no code with the pages of a
+ * feed, so that one bug cannot affect both sides of the comparison.
+ */
 function valuesOf(engine: Engine, prefix: string): Map<string, string> {
   const handles = new Handles<void>({
     entries: (path) => engine.read(path).entries,

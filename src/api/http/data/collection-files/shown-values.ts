@@ -1,8 +1,11 @@
 /**
- * Converts between what a field stores and what a file has, which is what the app shows.
+ * Converts field values for the export and import of a collection as a CSV, JSON or JSONL file. Such a file has the
+ * values that the app *shows*, which can differ from the *stored* ones through a transform or a conversion
+ * (src/core/schema/described-field.ts defines these terms).
  *
- * A transform has no inverse. If it turns 5 into 500, an export has 500, and storing that would show 50,000. Such a value
- * is refused, and an export adds a column with the stored form. A transform that only tidies, such as `trim`, needs none.
+ * A conversion has an inverse, which an import applies. A transform has none. If it turns 5 into 500, an export has
+ * 500, and storing that would show 50,000. An import therefore refuses such a value, and an export adds a column with
+ * the stored form. A transform that is idempotent, such as `trim`, needs no such column.
  */
 import type { Value } from '../../../../../crdts/encoding/value.ts';
 import type { DescribedField } from '../../../../core/schema/described-field.ts';
@@ -13,7 +16,10 @@ import { toJson } from '../../json.ts';
 import { canonicalText } from '../list-matching.ts';
 import { hasTwoForms } from './columns.ts';
 
-/** Like the app, it replaces an invalid value by the default, and leaves out the invalid elements of a set. */
+/**
+ * Returns what the app shows for a field's stored value. Like the app, it replaces an invalid value by the default, and
+ * leaves out the invalid elements of a set.
+ */
 export function shownValue(field: DescribedField, stored: Value | undefined): Value | undefined {
   const { type } = field.description;
   if (type === 'counter' || type === 'stock') return stored ?? 0;
@@ -28,7 +34,10 @@ export function shownValue(field: DescribedField, stored: Value | undefined): Va
 export const elementsByText = (elements: readonly Value[]): Map<string, Value> =>
   new Map(elements.map((element) => [canonicalText(element), element]));
 
-/** A transform may return an instance of any class, such as a URL. A file has its JSON form, or nothing. */
+/**
+ * A transform may return an instance of any class, such as a URL. This returns its JSON form instead, or undefined if
+ * it has none. `toJson` is called only because it throws for anything that is not a `Value`.
+ */
 function asValue(shown: unknown): Value | undefined {
   try {
     if (shown !== undefined) toJson(shown as Value);
@@ -46,7 +55,7 @@ function jsonFormOf(shown: unknown): Value | undefined {
   }
 }
 
-/** The order of a set does not count. */
+/** Compares two values of a field. The order of a set's elements does not count. */
 export function isSameValue({ description }: DescribedField, a: Value | undefined, b: Value | undefined): boolean {
   if (typeof a !== 'object' || typeof b !== 'object') return a === b || Object.is(a, b);
   const textOf = (value: Value): string =>
@@ -56,10 +65,10 @@ export function isSameValue({ description }: DescribedField, a: Value | undefine
   return textOf(a) === textOf(b);
 }
 
-/** Returns what to store so that the app shows `given`. */
+/** Returns what to store so that the app shows `given`, or the reason why the import must refuse `given`. */
 export function inputShowing(field: DescribedField, given: Value): Input {
   const input = checkedInput(field, given);
-  // A default need not be a valid input, as in `z.email().default('')`.
+  // A default need not be a valid input, as in `z.email().default('')`. The field is then left empty, and so shows it.
   const isDefault = input.issue !== undefined && isSameValue(field, given, shownValue(field, undefined));
   return isDefault ? { value: undefined } : input;
 }
@@ -71,13 +80,15 @@ function checkedInput(field: DescribedField, given: Value): Input {
   const input = fieldInput(field, given, 'shown');
   if (input.value === undefined || isConverted || !hasTwoForms(field)) return input;
   const shown = shownValue(field, input.value);
-  // Text from which the app makes a date can only be meant as the input.
+  // The field has a transform. If that changes the kind of the value, as from text to a date, then `given` cannot be
+  // the transform's result. It must be meant as the input, and is stored.
   if (shown === undefined || valueKindOf(shown) !== valueKindOf(given)) return input;
+  // If a second transform changes nothing, it does not matter whether `given` was already transformed.
   if (isSameValue(field, shown, shownValue(field, shown))) return input;
   return { issue: `the app would transform it, and show another value. ${advice()}` };
 }
 
-/** Whether importing the shown value restores it. */
+/** Whether the app shows the same value after an export and an import. If not, the export adds the stored form. */
 export function isRestorable(field: DescribedField, stored: Value | undefined): boolean {
   const shown = shownValue(field, stored);
   if (shown === undefined) return stored === undefined;
