@@ -26,6 +26,7 @@ import { defineWhy } from './definitions/inspect.ts';
 import { jsonError } from './output/failure.ts';
 import { StrictCommand } from './input/strict-command.ts';
 
+/** The help text for `EXIT` in bin/output/failure.ts. Change the two together. */
 const EXIT_CODES = `
 Exit codes:
   0  success
