@@ -8,7 +8,7 @@ import { oneLine } from '../output/output.ts';
 import { timeText } from '../formats/records.ts';
 import { type At, isFuture } from '../input/times.ts';
 
-/** The node sends nothing while it takes or unpacks a backup. */
+/** How long a request may stay silent. The node sends nothing while it takes or unpacks a backup. */
 export const BACKUP_WAIT_MS = 6 * 3_600_000;
 
 export const backupsOf = async (data: RemoteSpace): Promise<readonly KeptBackup[]> =>

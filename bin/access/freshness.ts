@@ -1,4 +1,7 @@
-/** Tells the user of a command that lists or explains keys if the node may lack some member's writes. */
+/**
+ * Tells the user of a command that lists or explains keys if the node may lack some member's writes. The member itself
+ * decides whether it is *current* (src/core/replica/members/freshness.ts).
+ */
 import type { Status } from '../../src/api/client/index.ts';
 import { lackText, secondText } from '../../src/api/diagnosis/freshness.ts';
 import { shownStatus } from '../../src/api/diagnosis/shown-status.ts';
@@ -9,7 +12,7 @@ import type { Source, SourceOptions } from './source.ts';
 
 /** Warns on stderr, or throws `NotReady` with `--require-current`. */
 export async function checkFreshness({ client }: Source, { at, requireCurrent }: SourceOptions): Promise<void> {
-  // A backup has been named with its time.
+  // With `--at`, the command reads a backup, and `sourceOf` has already said when that was taken.
   if (at !== undefined) return;
   // The token may not allow the request.
   const status = await (requireCurrent ? client.status() : client.status().catch(() => undefined));

@@ -89,7 +89,7 @@ export async function checkHolder({ client }: Source, space: string | undefined)
   });
 }
 
-/** For commands that read a whole store. On a leaf they cover one space, so this names the others. */
+/** For commands that read a whole store. On a leaf they cover one space, so this says how many others it has. */
 export async function noteLeafSpaces({ client }: Source, { dir, space, at }: SourceOptions): Promise<void> {
   if (space || at) return;
   // The token may not allow the request.

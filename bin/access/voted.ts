@@ -49,7 +49,10 @@ interface Listing<Item> {
   readonly rowOf: (item: Item) => string[];
 }
 
-/** Prints all pages, and returns the number of items. The table's size limit bounds them. */
+/**
+ * Prints all result pages, and returns the number of items. They fit in memory, because the agreement table has a size
+ * limit.
+ */
 export async function printListing<Item>(
   options: NodeOptions,
   { head, rowOf, ...from }: Listing<Item>,
