@@ -67,7 +67,10 @@ export async function backup(
   note(`It has this node's view of agreement (${tableText(agreement)}), but no voting state.`);
 }
 
-/** An earlier backup of this space proves that its name is not mistyped. */
+/**
+ * Keeps a copy of the file that the backup of an empty space will replace. It keeps none if the file is a backup of the
+ * same space, which proves that the name is not mistyped.
+ */
 async function keepOtherSpace(target: string, space: string | undefined): Promise<void> {
   const earlier = await backupInfo(target).catch(() => undefined);
   if (earlier?.spaces?.name !== space) await keepEarlier(target, 'There is nothing to back up');
@@ -83,7 +86,10 @@ async function hasData(client: Client): Promise<boolean> {
   }
 }
 
-/** An earlier backup of this node proves that it is neither the wrong node, nor one that has lost its directory. */
+/**
+ * Keeps a copy of the file that the backup of an empty node will replace. It keeps none if the file is a backup of the
+ * same node, which proves that this is neither the wrong node, nor one that has lost its directory.
+ */
 async function keepOtherNode(target: string, client: Client): Promise<void> {
   const earlier = await backupInfo(target).catch(() => undefined);
   if (earlier?.of.node === (await client.status()).node && earlier.spaces?.name === undefined) return;

@@ -68,7 +68,10 @@ function valueCases(nodes: readonly Node[], actionOf: (value: Value) => string):
   return [...patterns].map(([action, each]) => `    ${each.join('|')})\n      ${action}\n      return\n      ;;`);
 }
 
-/** Returns shell code, valid in bash and zsh, that appends `word` to `$path` if it names a subcommand. */
+/**
+ * Returns shell code that appends `word` to `$path` if it names a subcommand. zsh ties `path` to `PATH`, so `zshScript`
+ * renames the variable by replacing text. Check those replacements after a change here.
+ */
 function pathLoop(nodes: readonly Node[], word: string): string {
   const paths = nodes.filter(({ path }) => path !== '').map(({ path }) => quoted(path));
   return `    case "\${path:+$path }${word}" in

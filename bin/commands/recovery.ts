@@ -1,4 +1,8 @@
-/** `hearsay recovery`: opens and closes the window in which devices return what a restored cluster lacks. */
+/**
+ * `hearsay recovery`: opens and closes the window in which devices return what a restored cluster lacks.
+ *
+ * bin/formats/recovery-text.ts says what *awaited* and *turned away* mean.
+ */
 import type { RecoveryStatus, TurnedAway } from '../../src/api/client/index.ts';
 import { admittedText, RECOVERY_RISK, turnedAwayAdvice, turnedAwayText } from '../../src/api/diagnosis/recovery.ts';
 import { connect } from '../access/client.ts';

@@ -72,7 +72,8 @@ function mergedSetup(dir: string, typed: Flags): Setup {
       'Run "hearsay start" once with all its options, or pass them here. Choose another node with --dir.',
     );
   }
-  // Once the directory has the key, its first file may be gone. And after a disk is replaced, `--new` would split the cluster.
+  // Once the directory has the cluster's key, the unit leaves out two options. The file of `--key-file` may have been
+  // deleted since, and after a disk is replaced, `--new` would split the cluster.
   const done = existsSync(keyFileOf(dir)) ? ['new', 'key-file'] : [];
   return {
     ...(saved ?? given),
