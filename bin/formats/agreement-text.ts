@@ -15,7 +15,7 @@ export function agreementFacts(status: Status): (readonly [string, string])[] {
   if (agreement === undefined) return [];
   const { state, leader, voters, trustDisks, revision, bytes } = agreement;
   const nameOf = namerOf(members);
-  // A directory has no leader and no connections.
+  // A data directory that is read with `--dir` has no leader and no connections to report.
   const isSaved = nodeState === 'read-only';
   const leading = isSaved ? 'on' : `${state}, ${leader === null ? 'no leader' : `led by ${nameOf(leader)}`}`;
   const listed = voters.map((voter) => nameOf(voter.node) + (isSaved ? '' : ` (${voter.state})`));

@@ -1,6 +1,9 @@
 /**
  * Displays Yjs and Automerge documents: as text or JSON if the node has the library, otherwise as a size and
  * modification time. Their stored form, binary fields in a map, is not readable.
+ *
+ * The field names that are tested here are defined by the data model: crdts/documents/chunk-path.ts,
+ * crdts/lists/list-fields.ts and crdts/stocks/stock-path.ts.
  */
 import type { StoredDocument } from '../../src/api/client/index.ts';
 import { jsonText } from '../output/controls.ts';

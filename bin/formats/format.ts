@@ -38,7 +38,7 @@ export function equalText(member: Member): string {
   const seconds = member.peer?.secondsSinceEqual;
   if (typeof seconds !== 'number') return isConnected(member) ? 'not yet' : '';
   if (seconds >= 2) return `${secondsText(seconds)} ago`;
-  // The clocks of a link that has fallen silent stay equal.
+  // The clocks of a link that has fallen silent stay equal, so `now` is shown only for a connected member.
   return isConnected(member) ? 'now' : '';
 }
 

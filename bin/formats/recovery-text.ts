@@ -1,4 +1,10 @@
-/** The recovery window in `hearsay status` and `hearsay recovery`. */
+/**
+ * The recovery window in `hearsay status` and `hearsay recovery`.
+ *
+ * A device is *awaited* while it is expected to return its data (src/core/replica/recovery/devices.ts). It is *turned
+ * away* if it has data that the cluster lacks, in a space to which its user has lost a right
+ * (src/core/cluster/turned-away.ts).
+ */
 import type { RecoveryStatus, TurnedAway } from '../../src/api/client/index.ts';
 import { admittedText, awaitedFirst, returnsText } from '../../src/api/diagnosis/recovery.ts';
 import { oneLine } from '../output/output.ts';

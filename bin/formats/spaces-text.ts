@@ -6,7 +6,10 @@ import { oneLine } from '../output/output.ts';
 
 export { counted };
 
-/** With `isOffNormal`, it leaves out what is only due to absent members. */
+/**
+ * With `isOffNormal`, it leaves out the problems that end when the absent members are switched on. Pass it if those
+ * members need no attention (`isRestSwitchedOff` in src/core/replica/members/freshness.ts).
+ */
 export const spacesProblemLines = (status: Status, isOffNormal = false): string[] =>
   spacesProblemsOf(status, oneLine)
     .filter(({ needsHolders }) => !(needsHolders && isOffNormal))
