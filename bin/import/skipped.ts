@@ -1,4 +1,7 @@
-/** Reports the files that an import has skipped, because it has only their descriptions. */
+/**
+ * Reports the stored files that an import has skipped, because the export has their metadata but not their contents.
+ * `--json` prints the fields of `json()`, so their names are public.
+ */
 import type { ImportResult } from '../../src/index.ts';
 import { jsonText } from '../output/controls.ts';
 import { note } from '../output/output.ts';

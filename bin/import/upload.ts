@@ -21,7 +21,12 @@ export class Upload {
   readonly #source: Source;
   readonly #table: Table;
   readonly #prefix: string;
+  /**
+   * The request's field `keep`: what the file cannot express, so that the stored data keeps it. A CSV file of `hearsay
+   * export` has types, but no expiry times. Undefined once the node has refused the field.
+   */
   #keep: 'types' | 'expiry' | undefined;
+  /** False once the node has refused an item of the type `row`. It then gets one item per cell (requests.ts). */
   #takesRows = true;
   #doneCount = 0;
 

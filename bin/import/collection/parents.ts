@@ -1,4 +1,7 @@
-/** The references between the rows of one file. A member sees only those within a request. */
+/**
+ * The references between the rows of one file. A row's *parent* is the row that it refers to. A member sees only the
+ * rows of one request. So the command itself looks for cycles, and tells the member which parents the file has.
+ */
 import type { FileColumn } from '../../../src/api/text/collection-file.ts';
 import { quoted, refusal, type Row, type Table } from '../table.ts';
 

@@ -1,6 +1,6 @@
 /**
- * After a plain import, names what an app will not show. The member reads the stored rows in a dry run that changes
- * nothing, so the result is that of its validators, whichever types the import has guessed.
+ * After an import without `--collection`, names what an app will not show. The member reads the stored rows in a dry
+ * run that changes nothing, so the result is that of its validators, whichever types the import has guessed.
  */
 import type { FileColumn } from '../../../src/api/text/collection-file.ts';
 import { failureOf } from '../../output/failure.ts';
