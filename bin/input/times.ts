@@ -25,7 +25,7 @@ const EXAMPLES = 'Use a time such as "2 hours ago", 90m, 14:30, "yesterday 6pm" 
 
 /**
  * A time in ms since 1970, or the start of a backup's id. A time in whole seconds lasts until `lastMs`. It is an object,
- * so that one command can remember its backup.
+ * because bin/access/source.ts remembers the backup that it has chosen by the object's identity.
  */
 export type At = { readonly ms: number; readonly lastMs: number } | { readonly id: string };
 

@@ -4,7 +4,10 @@ import type { Command } from 'commander';
 /** The values of each long option, without its dashes: `{ lan: [], port: ['443'] }`. */
 export type Flags = Readonly<Record<string, readonly string[]>>;
 
-/** The options of `start` that are not saved. At every boot, `--rejoin` would undo a removal, and `--qr` log a secret. */
+/**
+ * The options of `start` that are not saved in start.json (bin/service/setup.ts). A service repeats the saved ones at
+ * every boot, where `--rejoin` would undo a removal, and `--qr` would log a secret.
+ */
 export const ONE_START: readonly string[] = ['dir', 'rejoin', 'ask-key', 'qr', 'json'];
 
 /** Returns an object that fills while the command line is parsed. It includes options that a variable sets. */
