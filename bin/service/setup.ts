@@ -8,6 +8,7 @@ import { usageFailure } from '../output/failure.ts';
 import { oneLine } from '../output/output.ts';
 import { filterFlags, type Flags, ONE_START } from '../input/typed-flags.ts';
 
+/** The JSON in start.json. Later releases read it, so the field names must stay (docs/reference/FORMATS.md). */
 export interface Setup {
   /** The options of `start`, with absolute paths and without `--dir`. */
   readonly flags: Flags;

@@ -8,6 +8,7 @@ import { note, oneLine } from '../output/output.ts';
 import { filterFlags, type Flags, wordsOf } from '../input/typed-flags.ts';
 import { inputsOf, readSetup, type Setup } from './setup.ts';
 
+/** `hearsay invite --json` prints this as `setup`, so the field names are public. */
 export interface SharedSetup {
   /** The words to add to `hearsay start`. */
   readonly options: readonly string[];
@@ -44,7 +45,7 @@ export function noteSharedSetup({ options, environment, files }: SharedSetup): v
 
 const UNKNOWN: Setup = { flags: {}, cwd: '', authorities: null, hasToken: false };
 
-/** The key is still needed if the file is corrupt. */
+/** Only warns if start.json cannot be read, because `hearsay invite` must still print the cluster's key. */
 function setupIn(dir: string): Setup {
   try {
     return readSetup(dir) ?? UNKNOWN;
