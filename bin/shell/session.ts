@@ -1,6 +1,7 @@
 /**
- * What `hearsay shell` shares with the commands that it runs in its process. Commands do not know about the shell. The
- * few files that reach outside the process (client.ts, source.ts and the readers of standard input) look here.
+ * What `hearsay shell` shares with the commands that it runs in its process. Most commands do not know about the shell.
+ * Code that connects to a node, opens a directory, reads standard input or must stop on Ctrl-C looks here. This
+ * *session* is unrelated to the session tokens of `--session`.
  */
 import type { Agent } from 'node:http';
 import type { Client } from '../../src/api/client/index.ts';
