@@ -1,5 +1,6 @@
 /**
- * Differences between operating systems. Each function takes the platform as an argument, so it is testable anywhere.
+ * Differences between operating systems. A function that depends on the platform takes it as an argument, so it is
+ * testable anywhere.
  */
 import { relative } from 'node:path';
 import { shellQuote } from '../formats/format.ts';
