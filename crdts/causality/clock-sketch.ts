@@ -13,6 +13,9 @@
  *
  * Decoding is exact or fails. It fails when the sketch is too short, and the caller then needs a longer one.
  *
+ * Tallies and sketches are sent to peers (src/core/repair/digest.ts), which subtract their own. So every release must
+ * compute the same checksums, choose the same cells and use the same encoding.
+ *
  * Sources: Alon, Matias, Szegedy, *The space complexity of approximating the frequency moments* (1996), for the tally.
  * Yang, Gilad, Alizadeh, *Practical rateless set reconciliation* (2024), for the sketch.
  */

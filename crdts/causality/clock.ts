@@ -14,6 +14,8 @@
  * An old store has 100,000 actors, of which a few still write. So the copies of a large clock share an immutable *base*,
  * and each stores only the actors that it has changed. Copying and comparing such clocks costs only those actors.
  *
+ * Bundles of earlier releases call several of the methods by name. src/api/store/frozen-names.ts lists them.
+ *
  * Source: Gonçalves et al., *Concise server-wide causality management* (2015), §4; intervals as in Malkhi, Terry
  * (2005).
  */
@@ -307,7 +309,10 @@ export class Clock implements DotSet {
     return count;
   }
 
-  /** An actor without gaps takes about 12 bytes: 8 for its id and the rest for a variable-length interval. */
+  /**
+   * Writes the format in which clocks are both stored and sent to peers, so it cannot change. An actor without gaps
+   * takes about 12 bytes: 8 for its id and the rest for a variable-length interval.
+   */
   write(writer: Writer): void {
     writer.varint(this.#actorCount);
     this.#forEachActor((intervals, actor) => {

@@ -3,10 +3,12 @@
  * clocks.
  *
  * The hash of a clock is the sum of one hash per actor. So the order of actors does not matter, a subset of actors can
- * be compared (src/core/repair/digest.ts), and a `HashedClock` rehashes only the actors that changed.
+ * be compared (src/core/repair/bucket-digest.ts), and a `HashedClock` rehashes only the actors that changed.
  *
  * The hash is not cryptographic, so a collision could be forged. That is acceptable because actor ids are random and
  * peers are members, which are trusted.
+ *
+ * Hashes are sent to peers and stored, so every release must compute the same `Hash` and `hashBytes`.
  */
 import { Clock, dotCountIn } from './clock.ts';
 import type { Actor } from './dot.ts';

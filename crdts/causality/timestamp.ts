@@ -25,6 +25,9 @@
  *     DEFAULT     2^42 − 1 − the time of the insert     so a second insert changes nothing
  *     RESTORED    2^42 + the time of the original       so restores keep the order of their originals
  *
+ * Timestamps are stored and sent with each dot, and every replica derives the rank from them. So the reserved ranges
+ * (`START_MS`, `HALF` and `RANGE`) cannot change.
+ *
  * Source: Kulkarni, Demirbas et al., *Logical physical clocks* (2014), §4; bounded as in §5.
  */
 
