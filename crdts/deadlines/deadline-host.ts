@@ -37,7 +37,10 @@ function isAddition({ path, decide }: Edit): boolean {
 
 export class DeadlineHost<W> implements Host<W> {
   declare readonly positions?: Positions;
-  /** The host of the store or view. Live values find their store through it. */
+  /**
+   * The host of the store or view. `hearsay/live` finds the store through it (src/app/live/source.ts). Released bundles
+   * read it by this name, so the name cannot change.
+   */
   readonly plainHost: Host<W>;
   readonly #key: Path;
   readonly #flag: Path;
@@ -152,7 +155,8 @@ export class DeadlineHost<W> implements Host<W> {
       removeUnder(this.plainHost, this.#key);
       return this.plainHost.write(edits);
     }
-    // Unlike `turnOff`, this edit can be recognised. The replica then also resets what a plain handle has added to earlier in the batch.
+    // Unlike `turnOff`, this edit has `isTombstone`, by which src/core/replica/deadlines/deadline-writes.ts recognises
+    // it. The replica then also resets what a plain handle has added to earlier in the batch.
     return this.plainHost.write([...removals, writeTombstone(this.#flag), ...edits]);
   }
 }
