@@ -12,6 +12,10 @@
  *
  * Invariant: a chunk is read complete and unmodified, or not at all. `replace` removes only the chunks passed to it,
  * and keeps those that arrived in the meantime.
+ *
+ * A chunk longer than `PART_BYTES` is split into *parts*, each in a field of its own. The stored value of a field is
+ * the chunk's CRC-32, its length, the part's index if there are several parts, and then the bytes. Readers derive the
+ * part's offset from `PART_BYTES`, so that constant belongs to the stored format too.
  */
 import { Reader, Writer } from '../encoding/bytes.ts';
 import { addToGroup } from '../ordered/groups.ts';
@@ -40,7 +44,7 @@ import { crc32 } from '../encoding/crc32.ts';
  */
 const PART_BYTES = 500_000;
 
-/** The timestamp of a tentative event in a draft (src/api/writes/draft.ts). */
+/** The timestamp of a tentative event in a draft. It must equal `LATEST` in src/api/writes/draft.ts. */
 const DRAFT_TIME = Number.MAX_SAFE_INTEGER;
 
 /** Identifies one event in the log, which holds a chunk or a part of one. */
