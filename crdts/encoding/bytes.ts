@@ -4,6 +4,8 @@
  * We use no library for three reasons. The data model has no dependencies. Stored records and paths must sort and
  * compare as bytes. Input from a peer or a disk must be validated at every step: a `Reader` never reads past its end,
  * never allocates from an unchecked length, and throws `Malformed` on invalid input.
+ *
+ * Stored data and messages consist of these encodings, so the bytes that a method writes cannot change.
  */
 import { HearsayError } from '../errors/error.ts';
 

@@ -12,6 +12,8 @@
  *
  * Paths that start with `SYSTEM` hold the store's own data, such as which node an actor belongs to. They are not user
  * keys.
+ *
+ * Paths are stored and sent to peers as they are, so this layout and the letters in `TYPE_BYTES` cannot change.
  */
 import { fromByteString, Reader, refuseUnless, Writer } from './bytes.ts';
 import { overLimit } from '../errors/error.ts';

@@ -19,6 +19,8 @@
  *
  * Writes throw `InvalidValue` for undefined, functions, symbols, lone surrogates (which UTF-8 cannot encode), invalid
  * dates and class instances. They throw `ValueTooDeep` for more than 32 levels of nesting, which includes any cycle.
+ *
+ * Encoded values are stored and sent to peers as they are, so the encoding of a value cannot change.
  */
 import {
   copyEscaped,
