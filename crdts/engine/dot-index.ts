@@ -8,7 +8,8 @@
  *     i   a group, such as dots 16 … 31 → for each dot held: its place in the group (0–15), path length and path
  *     d   a single dot → its path; used for long paths, and for all paths in stores of format 2 and earlier
  *
- * Changes to a group collect in memory until `save`, which writes the group once.
+ * This layout, with `GROUP_DOTS`, is part of the store's format (docs/reference/FORMATS.md). Changes to a group collect
+ * in memory until `save`, which writes the group once.
  *
  * Invariant: a dot with a `d` entry is not in its group.
  */

@@ -45,7 +45,8 @@ export class EarlierClocks {
     const reader = stored === undefined ? null : new Reader(stored);
     if (reader !== null) this.#all = read(reader);
     this.widenings = reader === null ? new Clock() : Clock.read(reader);
-    // Earlier versions end here.
+    // The value that earlier releases stored ends here. The rest lists the `except` paths, each after the index of its
+    // clock.
     while (reader?.done === false) this.#all[reader.varint()]?.except.add(reader.byteStringBlob());
   }
 

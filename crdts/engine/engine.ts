@@ -15,6 +15,12 @@
  *
  * key-layout.ts lists the stored keys, record-decoder.ts reads records, and record-contexts.ts computes the causal
  * contexts.
+ *
+ * A *split* counter is one that is stored under several keys (large-counters.ts). A *wide* context is one that the
+ * records of a message share because it has many intervals (wide-context.ts). A *row* is a record as it is stored,
+ * except in `wholeRows`, `RowEdits` and their methods, where it is the fields of one map (crdts/rows/row-edits.ts).
+ *
+ * Bundles of earlier releases use several members of `Engine` by name. src/api/store/frozen-names.ts lists them.
  */
 import { assert } from '../errors/assert.ts';
 import { Writer } from '../encoding/bytes.ts';
@@ -82,7 +88,10 @@ export interface EngineObserver {
   watermarkRaised?(actor: Actor, n: number): void;
   /** The record at `path` is corrupt on disk. Its remains must not be used. */
   corrupt?(path: Path): void;
-  /** Whether dots may be removed without their tombstones. Such records are then listed by `pathsKeptForContext`. */
+  /**
+   * Whether this is a member that is still joining (src/core/sync/rounds/joining-round.ts), on which dots may be
+   * removed without their tombstones. Such records are then listed by `pathsKeptForContext`.
+   */
   isJoining?(): boolean;
 }
 
@@ -222,7 +231,8 @@ export class Engine extends Records {
   }
 
   /**
-   * True while some record may be covered by more than the clock. Until then, equal clocks do not imply equal contents.
+   * True while some record may be covered by more than the clock. While it is true, equal clocks do not imply equal
+   * contents.
    */
   get hasCausalContext(): boolean {
     return !this.#contexts.isEmpty || !this.#earlier.isEmpty;

@@ -13,6 +13,10 @@
  *
  * It is still one record. `entries` returns all of its dots, and fingerprints, backups and peers see no difference.
  * Every change writes the head last.
+ *
+ * crdts/types/counter.ts defines *chains* and *marks*, and counter-undo.ts *spans*. A *row* here is a record as it is
+ * stored (key-layout.ts). The keys above, the head's encoding and `checksumOf` are part of the store's format
+ * (docs/reference/FORMATS.md).
  */
 import { Reader, refuseUnless, Writer } from '../encoding/bytes.ts';
 import { Clock } from '../causality/clock.ts';

@@ -3,6 +3,9 @@
  * one (shared-contexts.ts). A context matters only for the dots that the clock lacks.
  *
  * This file computes the contexts and keeps their union. The engine decides which rows get them.
+ *
+ * A *row* here is a record as it is stored (key-layout.ts). The union is called `uncovered`, because the clock does not
+ * contain its dots yet.
  */
 import { Reader, type Writer } from '../encoding/bytes.ts';
 import { Clock, roughlyMinus } from '../causality/clock.ts';

@@ -1,6 +1,9 @@
 /**
  * Decodes the engine's stored rows, and decides what a failure means. An ordinary read reports the corrupt record and
  * throws `RecordDamaged`. A read that looks for corruption returns null instead.
+ *
+ * A *row* here is a record as it is stored (key-layout.ts). The row of a *split* counter is its *head*
+ * (large-counters.ts).
  */
 import { Reader, refuseUnless } from '../encoding/bytes.ts';
 import { corruptRecordError, unlessMalformed } from '../errors/corruption.ts';

@@ -5,6 +5,8 @@
  *     shrinkToHeld   takes dots out of the clock
  *
  * Invariant: a repair removes no record that can be read, unless its caller declares it corrupt.
+ *
+ * A *row* here is a record as it is stored (key-layout.ts).
  */
 import { Clock } from '../causality/clock.ts';
 import type { Dot } from '../causality/dot.ts';

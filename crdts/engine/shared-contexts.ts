@@ -11,6 +11,8 @@
  * A context is pruned once the clock contains it. An unknown number therefore stands for dots that are in the clock, and
  * a child stays valid without its parent. Numbers are never reused, even after a restart, because rows keep the numbers
  * of contexts that were pruned long ago.
+ *
+ * A *row* here is a record as it is stored (key-layout.ts).
  */
 import { Reader, Writer } from '../encoding/bytes.ts';
 import { Clock } from '../causality/clock.ts';

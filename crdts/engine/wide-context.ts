@@ -5,6 +5,8 @@
  * records share one stored context, even if they are joined one at a time. A record needs another only if its own
  * context, or that of its row, has dots that are neither among these nor in the local clock. Records that add the same
  * dots share again. The leaf pays for the remaining copies (src/core/sync/validation/rewrite-budget.ts).
+ *
+ * A *row* here is a record as it is stored (key-layout.ts).
  */
 import { toByteString, Writer } from '../encoding/bytes.ts';
 import { type Clock, clockOf } from '../causality/clock.ts';
