@@ -1,6 +1,9 @@
 /**
- * `Host` is the interface that handles use to read rows and apply edits. This file also holds the helpers that all
+ * `Host` is the interface that handles use to read records and apply edits. This file also holds the helpers that all
  * handles share: testing whether a record is present, and removing it, each by the rule of its type.
+ *
+ * Bundles of earlier releases call a store's `Host` and `StockManager` by name, so their members cannot be renamed
+ * (src/api/store/frozen-names.ts).
  */
 import { readStored } from '../errors/corruption.ts';
 import { isDeadlinePath, outlivesRemovalOf } from '../deadlines/deadline-path.ts';
