@@ -14,6 +14,10 @@
  *
  * Stretches are counted lazily (list-order.ts). Longer lists have longer stretches, so the number of stretches grows
  * only with the square root of the list's length.
+ *
+ * In the code, a stretch is a `PositionRange`, and a position is a `place`. list.ts explains how moves are stored. A
+ * list handle may come from another release than the store's `Lists`, so keep the names of its members (see
+ * src/api/store/frozen-names.ts).
  */
 import { toByteString } from '../encoding/bytes.ts';
 import { AT, ITEM, TO } from './list-fields.ts';

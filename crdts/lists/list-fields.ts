@@ -1,4 +1,8 @@
-/** A list is implemented as a map with reserved field names (list.ts). This file recognises them and builds the array. */
+/**
+ * A list is implemented as a map with reserved field names (list.ts). This file recognises them and builds the array.
+ *
+ * The names are stored, and the HTTP client reads them in responses (src/api/client/places.ts), so they cannot change.
+ */
 import { isPosition } from './positions.ts';
 import type { Value } from '../encoding/value.ts';
 

@@ -5,6 +5,8 @@
  * (list-counts.ts). Its size is limited by the number of records in it rather than the number of items, because records
  * that show no item must be read too: a deleted item leaves a tombstone, and a moved item keeps its record at its
  * original position.
+ *
+ * In the code, a stretch is a `PositionRange`, and a position is a `place`.
  */
 import { deadlinePath } from '../deadlines/deadline-path.ts';
 import { isHidden, unhide } from '../records/hidden.ts';

@@ -31,6 +31,9 @@
  *
  * Invariant: no position is generated twice, by the same writer or by different ones.
  *
+ * Positions are stored in the names of fields, and apps see them as the ids of items. Their syntax and their order
+ * therefore cannot change.
+ *
  * Related: Weidner, Kleppmann, *The Art of the Fugue* (2023), which has the proof for trees of this kind. Unlike this
  * scheme, the package position-strings adds a segment whenever the writer changes, even at the end of the list.
  */
