@@ -1,6 +1,7 @@
 /**
  * How a leaf's delete names the values that it has seen. Each name is the `expires` of one tombstone. It tells a member
- * whether the delete applies to a copy of a value (src/core/replica/rules/compensation/values.ts).
+ * whether the delete applies to a compensating value (src/core/replica/rules/compensation/values.ts). The names are
+ * stored and sent with the tombstones, so every release must compute the same ones.
  *
  * A value's name is its timestamp. All restores of one value share theirs, so a restored value also gets a *dot name*:
  * 2^52 plus the CRC-32 of its actor and its decimal event number. That is no timestamp, so earlier releases ignore it.
@@ -14,7 +15,10 @@ import type { Path } from '../encoding/path.ts';
 import type { Entry } from './record.ts';
 import { rankOf, RESTORED } from '../causality/timestamp.ts';
 
-/** A delete has this many names of each kind. A member compares a copy with 32 events. */
+/**
+ * A delete has at most this many names of each of the two kinds. Together they fit the 32 events with which a member
+ * compares a compensating value (`COMPARED_EVENTS_MAX`).
+ */
 const NAMES_MAX = 16;
 
 export const dotNameOf = ({ actor, n }: Dot): number => NUMBERS_END + crc32(fromByteString(actor + n));

@@ -4,6 +4,8 @@
  * Such an edit is an ordinary one with an `origin`, so drafts and other tabs treat it like any other. Its dot gets a
  * timestamp of a lower rank (timestamp.ts), which does not identify its batch. It belongs to the batch of the event
  * before it: a default follows its row's id, and an undo's dot follows a tombstone that is written for it here.
+ *
+ * crdts/types/counter-undo.ts explains the *spans* that the undo of a counter names.
  */
 import { type Entry, NO_BYTES, TOMBSTONE } from './record.ts';
 import type { Edit } from './records.ts';

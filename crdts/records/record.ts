@@ -21,6 +21,9 @@
  *
  * On live dots the join is commutative, associative and idempotent. test/quick/crdts/record.test.ts checks this.
  *
+ * In this file, a *row* is a record as it is stored. Bundles of earlier releases read the fields of `Entry` and
+ * `StoredRecord` by name (src/api/store/frozen-names.ts).
+ *
  * Sources: Almeida, Shoker, Baquero, *Delta state replicated data types* (2018), §5 (the causal CRDTs); Gonçalves et
  * al., *DottedDB* (2017), for a server-wide clock instead of a context per record.
  */
@@ -54,7 +57,7 @@ export interface Entry {
 
 /**
  * The dots that are covered for one path and not yet in the clock. It is null, a small inline clock, or the number of a
- * snapshot shared by the records of one frame (see `Engine.receive`).
+ * context that several records share (crdts/engine/shared-contexts.ts).
  */
 export type CausalContext = null | Clock | number;
 
@@ -178,6 +181,7 @@ export function pushed<Each>(entries: Each[], entry: Each): Each[] {
   return entries;
 }
 
+/** The index of a kind is stored and sent in the flags of each dot, so this order cannot change. */
 const KINDS: readonly EntryKind[] = ['live', TOMBSTONE, 'omitted'];
 /** On the wire, takes the place of the kind for the live dots of a partial record. */
 const PARTIAL = 3;

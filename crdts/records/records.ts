@@ -15,6 +15,10 @@
  *
  * The cost of an operation depends on the record that it touches, never on the number of records.
  *
+ * Bundles of earlier releases use `Edit`, `Decision` and several members of this class by name
+ * (src/api/store/frozen-names.ts). Most optional fields of an `Edit` also travel between tabs under their names
+ * (src/browser/forwarded-writes/intent.ts).
+ *
  * Sources: Gonçalves et al., *DottedDB* (2017), §III (node clock, key log); Brown et al., *Big(ger) sets* (2016) for
  * the decomposition of containers into records.
  */
@@ -435,7 +439,7 @@ export const dotOfKey = (key: string): Dot => ({ actor: key.slice(0, 8) as Actor
 
 /**
  * Encodes a number as a key part: the byte count, then the bytes, big-endian. It sorts like the number and is
- * self-terminating.
+ * self-terminating. The keys on disk contain it, so it cannot change.
  */
 export function keyOfNumber(n: number): string {
   let text = '';

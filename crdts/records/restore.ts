@@ -1,6 +1,8 @@
 /**
  * The edits of an undo. Each names what it restores or takes back, so it neither beats a concurrent edit nor counts
  * twice. origin.ts turns them into events. See docs/internals/decisions/0031.
+ *
+ * crdts/types/counter.ts defines *chains*, and counter-undo.ts the *spans* of their totals.
  */
 import type { Path } from '../encoding/path.ts';
 import type { Entry } from './record.ts';
