@@ -6,6 +6,10 @@
  * was made without knowing of the closure wins, a further delete starts afresh, and earlier releases read the same mark as before.
  *
  * A closure without its original closes nothing. The row was erased concurrently, and a new row may have the id.
+ *
+ * The *mark* is the value of the row's register `~trashed` (row-layout.ts), and a *closure* is the dot that repeats it.
+ * A *default* is a value with a timestamp of the lowest rank (crdts/causality/timestamp.ts). Closures are stored and
+ * replicated, so their form must not change.
  */
 import { DEFAULT, rankOf } from '../causality/timestamp.ts';
 import { toByteString } from '../encoding/bytes.ts';

@@ -4,11 +4,14 @@
  * each field would need a key and a copy of its own.
  *
  * Invariant: both ways show the same data. A record stands for the bytes that `writeStoredRecord` makes of it.
+ *
+ * `RowAccess` is public, as the property `rowAccess` of a `Storage`. Released bundles of `hearsay/collections` read
+ * `RowRecords` from a store's host (src/api/store/frozen-names.ts). So the member names in this file must not change.
  */
 import type { Path } from '../encoding/path.ts';
 import type { StoredRecord } from '../records/record.ts';
 
-/** As in store.ts. */
+/** As in crdts/ordered/store.ts. */
 type Key = string;
 
 /** All records of a map. The arrays are valid until the next write, and must not be modified. */

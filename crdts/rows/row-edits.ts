@@ -5,6 +5,8 @@
  * The group is a shortcut over ordinary edits, one per field, and the first of them carries it. Code that knows nothing
  * of groups, such as a rule or another tab, handles those edits. Code that drops or replaces one of them ends the
  * shortcut.
+ *
+ * A *default* is a value that nobody has entered, and that loses against any concurrent one (crdts/records/origin.ts).
  */
 import { checkedPath, type Path } from '../encoding/path.ts';
 import { type Edit, RUN, type RowEdits, type RowRegister } from '../records/records.ts';

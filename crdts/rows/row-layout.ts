@@ -1,6 +1,8 @@
 /**
  * The internal fields of a row, and the changes to its other fields as plain data. A store's collection and the HTTP
  * API both take their edits from here, so they store the same records. src/app/collections/schema/definition.ts describes a row.
+ *
+ * The names of the internal fields, and the types that their suffixes give them, are stored and must not change.
  */
 import { HearsayError } from '../errors/error.ts';
 import { elementPath, fieldPrefix, type Path, typed, type TypeName } from '../encoding/path.ts';
@@ -56,8 +58,9 @@ export const isStockEdit = (edit: FieldEdit): edit is StockEdit => edit.type ===
 export const isRecordEdit = (edit: FieldEdit): edit is RecordEdit => edit.type !== 'stock';
 
 /**
- * Whether the edit needs `~edited` beside it. A take leaves nothing in a deleted row, and a rule must not refuse it
- * there together with its order.
+ * Whether the edit needs `~edited` beside it. A take from a stock does not, because it leaves no value in a row that
+ * was deleted concurrently. With the flag, a write rule could refuse the take as an edit of a deleted row. That would
+ * refuse its whole batch, which may also hold a customer's order.
  */
 export const marksRow = ({ op }: FieldEdit): boolean => op !== 'take';
 

@@ -35,7 +35,7 @@ export class RowMap<Corrupt extends null = never> extends StoredMap<StoredRecord
     this.#rows = rows;
   }
 
-  /** Splits a path. Returns false if it is in no map. */
+  /** Splits a path. Returns false if it is in no map of a user's key. Those paths begin with '0', the tag of text. */
   #enter(path: Path): boolean {
     if (path === this.#path) return true;
     if (!this.#isInMap(path)) {

@@ -13,6 +13,9 @@
  * before its first seed holds the timestamp of that row's id.
  *
  * Invariant: an id that `insert`, an undo, an import or a move has written is no seed's, so it always keeps its row.
+ *
+ * To *seed* a row is to write it as a starter row, which every device may do independently
+ * (src/app/collections/seeds/seed-edits.ts). The marker's key and values are stored, so they must not change.
  */
 import type { Actor } from '../causality/dot.ts';
 import { keyPrefix, nameAt, type Path, typed, typeOf } from '../encoding/path.ts';

@@ -23,6 +23,9 @@
  *
  * Source: Balegas et al., *Extending eventually consistent cloud databases for enforcing numeric invariants* (2015).
  * Generations, reclaiming, overdrafts and shortfalls are our additions.
+ *
+ * A *line* is one counter of the ledger. Released bundles use some members of `Ledger` by name, so those must not be
+ * renamed. src/api/store/frozen-names.ts lists them.
  */
 import { readStored } from '../errors/corruption.ts';
 import { HearsayError, overLimit } from '../errors/error.ts';

@@ -15,6 +15,7 @@
  * The last two move nothing, so earlier releases compute the same amounts and shares.
  *
  * The counters are the *ledger*. Each only grows, and only the shareholder that it names first writes it.
+ * These paths are stored and replicated, so their format must not change.
  */
 import { fieldPrefix, parsePath, type Path, typed } from '../encoding/path.ts';
 
@@ -44,7 +45,10 @@ export interface Line {
 /** Whether this can name a shareholder: 1 to 32 hexadecimal digits in lower case, such as a node id. */
 export const isShareholder = (id: unknown): id is string => typeof id === 'string' && /^[0-9a-f]{1,32}$/.test(id);
 
-/** The length of the id of a carrier, which holds an amount while it moves to another space. A node id has 32 digits. */
+/**
+ * The length of the id of a *carrier*: a shareholder that holds an amount while it moves to another space
+ * (src/runtime/moves/stocks.ts). Only the length tells a stored carrier from a node, whose id has 32 digits.
+ */
 export const CARRIER_DIGITS = 24;
 
 export const isCarrier = (shareholder: string): boolean => shareholder.length === CARRIER_DIGITS;

@@ -1,4 +1,8 @@
-/** Reads a stock's records for the features that work on records: rows, live values, undo, exports, feeds and moves. */
+/**
+ * Reads a stock's records for the features that work on records: rows, live values, undo, exports, feeds and moves.
+ *
+ * stock-ledger.ts defines ledgers and generations, and stock-path.ts lists the records.
+ */
 import { endOfPrefix, type Path } from '../encoding/path.ts';
 import { type Entry, ofKind } from '../records/record.ts';
 import type { Edit } from '../records/records.ts';
@@ -52,7 +56,8 @@ export function sealsOf(source: LedgerSource, map: Path): Edit[] {
     const record = stockRecordAt(path);
     if (record?.map === map && record.generation < nextGeneration) flags.add(openPath(map, record.generation));
   }
-  // A second seal would replace the dot by which a leaf finds its late addition.
+  // A generation is sealed only once. An addition that has not seen the seal leaves its own dot in the flag. A second
+  // seal would replace that dot, which the leaf needs to list its addition as unsaved (lost-edits.ts).
   for (const [path, entries] of records) if (isSeal(path, entries)) flags.delete(path);
   return Array.from(flags, turnOffPermanently);
 }

@@ -1,5 +1,8 @@
 /**
  * The payloads of a counter (counter.ts): a live dot has the totals of one chain, and a tombstone lists chains.
+ *
+ * They are stored and sent to other replicas, so their encoding must not change. In identifiers, a *mark* is the list
+ * of chains in a reset tombstone.
  */
 import { Reader, Writer } from '../encoding/bytes.ts';
 import type { Actor } from '../causality/dot.ts';

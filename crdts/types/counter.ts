@@ -57,6 +57,10 @@ export function valueIgnoringSpans(entries: readonly Entry[]): bigint {
   return value;
 }
 
+/**
+ * The actor of a *summary*: a dot that stands in for all dots of a large counter (crdts/engine/large-counters.ts).
+ * Released bundles of `hearsay/live` recognise a store's summaries by this value, so it must not change.
+ */
 const SUMMARY = '\xff'.repeat(8) as Actor;
 
 export const isSummary = ({ actor }: Entry): boolean => actor === SUMMARY;

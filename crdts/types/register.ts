@@ -36,7 +36,11 @@ export function decodeValue(payload: Uint8Array): Value {
   return value;
 }
 
-/** Sorts by descending rank, timestamp and dot. */
+/**
+ * Sorts by descending rank, timestamp and dot. Every replica must use this order, or they show different winners. The
+ * *rank* puts a value that a user has entered before one that an undo has restored, and that before a default
+ * (crdts/causality/timestamp.ts).
+ */
 export const byPrecedence = (a: Entry, b: Entry): number =>
   rankOf(b.time) - rankOf(a.time) || b.time - a.time || b.n - a.n || (b.actor > a.actor ? 1 : -1);
 

@@ -21,6 +21,7 @@ import type { Path } from '../encoding/path.ts';
 import { type Entry, liveEntries, NO_BYTES } from '../records/record.ts';
 import { overwrite, removeRecord } from './register.ts';
 
+/** The stored payload of a dot that says off. One that says on has an empty payload. */
 const OFF = Uint8Array.of(0);
 
 /** For off-wins: returns true if the dot says off. */
