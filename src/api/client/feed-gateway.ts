@@ -6,7 +6,7 @@ import { HttpFeedSession, isTemporary, TTL_MS } from './feed-session.ts';
 import { ClientError } from './http.ts';
 import type { Sender } from './sender.ts';
 
-/** How long one request of a standby waits for the feed. */
+/** How long one request waits for the feed while another consumer has it. */
 const WAIT_MS = 20_000;
 
 export const openFeed = (sender: Sender, name: string, options?: FeedOptions): Feed =>

@@ -37,7 +37,7 @@ const IDEMPOTENT_PATH = /^\/v1\/(leave|spaces(\/[^/]+)?)$/;
 /**
  * The most idempotency keys that a node accepts in 10 minutes (src/core/quorum/operations.ts). ⚑ try-once: only an
  * `Overloaded` error with this limit guarantees that nothing was written. The node also returns `Overloaded` after a
- * write, if too many requests are waiting for a quorum.
+ * write, if too many requests are waiting for a quorum. The value must equal `OPERATIONS_MAX` in that file.
  */
 const NAMES_MAX = 100_000;
 

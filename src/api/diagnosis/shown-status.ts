@@ -5,6 +5,8 @@
  * - A link that is open but carries no data counts for nothing. The node itself keeps such a link for up to 15 s, and until
  *   then its `sync` says that data is on its way.
  * - The node is not current once a member is known to be unreachable. Its own `freshness` waits 30 s for news through others.
+ *
+ * contact.ts decides whether a member is reachable, and src/core/replica/members/freshness.ts defines *current*.
  */
 import type { Member, Status } from '../types/responses.ts';
 import { contactOf, isCause, isConnected, othersOf } from './contact.ts';
