@@ -7,6 +7,9 @@
  *
  * - It generates positions and default values anew, so they are not hashed.
  * - It omits the edits that the first attempt has made, and the deletes of children that are gone. Those are *optional*.
+ *
+ * The digests are stored and replicated (src/core/quorum/attempt-notes.ts), and a retry may reach a member of another
+ * release. So the digest of a given request must not change, or that member would refuse the retry.
  */
 import { hash } from 'node:crypto';
 import type { RequestDigest } from '../../core/quorum/attempt-notes.ts';

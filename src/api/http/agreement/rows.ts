@@ -1,4 +1,8 @@
-/** Rows of the agreement table as JSON: their schemas, pages of them, and the events of a watch. */
+/**
+ * Rows of the agreement table as JSON: their schemas, pages of them, and the events of a watch.
+ *
+ * `rowJson` passes on every field of an `AgreedRow`, so the names of those fields are part of the public HTTP API.
+ */
 import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { decodeValue } from '../../../../crdts/types/register.ts';
 import type { AgreedRow, RowId, ViewedRows } from '../../../core/protocol/agreement.ts';
@@ -32,7 +36,7 @@ export const ROW = object(
 
 export function rowJson(row: AgreedRow): Readonly<Record<string, Json>> {
   if (row.kind === 'lease') return { ...row };
-  // The leader's annotation on an unclaimed job is not an owner.
+  // The `owner` of an unclaimed job holds internal data instead (src/core/agreement/job-annotations.ts).
   const { value, ...rest } = row.kind === 'job' && row.state !== 'claimed' ? { ...row, owner: '' } : row;
   try {
     return { ...rest, value: toJson(decodeValue(value)) };

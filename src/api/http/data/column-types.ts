@@ -1,6 +1,9 @@
 /**
  * Guesses the type of a field that a row lacks and no description has. An unused counter or an empty set is not
  * stored. So the first row of the collection that has the field decides.
+ *
+ * A *description* is a collection's schema as plain data (src/core/schema/description.ts). A *column* is the field of
+ * one name in all rows of a collection.
  */
 import { groupsIn, type Host } from '../../../../crdts/handles/host.ts';
 import {

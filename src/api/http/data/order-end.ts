@@ -3,6 +3,8 @@
  * order needs the app's definition, which a member may lack. So the collection is read once, and then its changes.
  *
  * Invariant: no stored row has a later position than the *end*. The end may be that of a row that was moved or deleted.
+ *
+ * In the *manual order*, rows sort by the position in their field `~order` (crdts/lists/positions.ts).
  */
 import { hasCode } from '../../../../crdts/errors/error.ts';
 import { endOfPrefix, keysPrefix, nameAt, type Path } from '../../../../crdts/encoding/path.ts';

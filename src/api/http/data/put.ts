@@ -1,4 +1,9 @@
-/** Sets the value of a place, for a `PUT` and for `{ op: "set" }` in a batch. */
+/**
+ * Sets the value of a place, for a `PUT` and for `{ op: "set" }` in a batch.
+ *
+ * A write is *blind* if it has the same effect without the earlier values. Only such a write may be stored as a hint,
+ * in a guest copy that may lack those values (`Route.isBlind` in src/api/http/route.ts).
+ */
 import { Place } from '../../../../crdts/handles/handles.ts';
 import { readRecord } from '../../../../crdts/handles/host.ts';
 import { kindOfName } from '../../../../crdts/handles/map-kinds.ts';

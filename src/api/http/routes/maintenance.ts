@@ -362,7 +362,10 @@ async function exportItems(call: Call): Promise<Answer> {
   return { bytes: lines(version, store.export({ prefix, within, files, signal: signal() })) };
 }
 
-/** Yields a header line, the items, and an end line that marks the export as complete. */
+/**
+ * Yields a header line, the items, and an end line that marks the export as complete. The format is public
+ * (docs/reference/FORMATS.md). A *losing* file is one that has lost to a concurrent value of its key.
+ */
 async function* lines(version: number, items: AsyncIterable<ExportedItem>): AsyncGenerator<Uint8Array> {
   let text = `${JSON.stringify({ export: version, createdMs: Date.now() })}\n`;
   let count = 0;

@@ -118,7 +118,10 @@ export const STOCK_ROUTES: readonly Route[] = [
   },
 ];
 
-/** The order of a take may be under a key that the caller must not read. */
+/**
+ * A take lists other keys of its batch, such as that of a customer's order. This hides those that the caller may not
+ * read.
+ */
 function shownTo(caller: Caller, stock: StockReport): StockReport {
   if (stock.shortfall === undefined) return stock;
   const takes = stock.shortfall.takes.map((take) => ({

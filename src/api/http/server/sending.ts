@@ -29,7 +29,8 @@ export async function send(
   const bytes = 'raw' in answer ? answer.raw : Buffer.from('text' in answer ? answer.text : jsonText(answer.json));
   const claim = unread.claim(permit.user, () => disconnect(response));
   if (!claim.take(bytes.length)) {
-    // Another request may have had an effect, and a health check must not fail because of other strangers.
+    // Only a read may fail here, because any other request may have had an effect. Requests that are not authenticated
+    // are exempt too: they all count as one user, and a health check must not fail because of the others.
     if (isRead(response.req) && permit.user !== ANONYMOUS) throw overloaded('unread responses');
     claim.add(bytes.length);
   }

@@ -1,4 +1,9 @@
-/** Notices that this process has not run for a while, as under heavy swapping, in a debugger or in a paused container. */
+/**
+ * Notices that this process has not run for a while, as under heavy swapping, in a debugger or in a paused container.
+ *
+ * After a stall, the client of a queued write may have repeated it at another member. `#dropIfAbandoned` in
+ * src/api/http/pipeline.ts then drops the write, and explains why.
+ */
 
 const TICK_MS = 500;
 /**

@@ -8,6 +8,9 @@
  *     MORE bytes      a piece of a message
  *     CREDIT count    the reader has taken this many bytes (4 bytes, big-endian)
  *     type bytes      the last piece of a message of this type
+ *
+ * The other member may run another release. So this format must not change, nor may `PIECE_BYTES`, `WINDOW_BYTES` and
+ * `OVERHEAD_BYTES`: both sides compute credit from them, and a reader closes a pipe whose sender exceeds its limits.
  */
 import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { type Claim, FairShare, OWNER_USER } from '../../../core/cluster/fair-share.ts';

@@ -9,6 +9,9 @@
  *                  closes the channel with `DONE`
  *
  * A holder that does not run the request closes the channel with `NOT_RUN`. The forwarder cancels by closing it.
+ *
+ * The *forwarder* is the member that got the request from the client (forwarding.ts). The two members may run different
+ * releases, so the numbers of the types, the close codes and the JSON field names must not change.
  */
 import type { TokenClaims } from '../../../platform/auth/token.ts';
 import type { Problem } from '../problem.ts';

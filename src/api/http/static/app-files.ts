@@ -139,6 +139,7 @@ const listed = (path: string, content: Buffer | string, etag: string): Listed =>
   etag,
 });
 
+/** Members of different releases compare these digests, so the digest of the same files must not change. */
 const digestOf = (files: readonly Listed[]): string =>
   sha256(JSON.stringify(files.map(({ path, hash }) => [path, hash]))).slice(0, 16);
 

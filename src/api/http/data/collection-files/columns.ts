@@ -1,4 +1,9 @@
-/** The columns that a file of a described collection may have. Commands need nothing else of the schema. */
+/**
+ * The columns that a CSV, JSON or JSONL file of a collection may have, for its export and import. The command line gets
+ * them over HTTP (src/api/text/collection-file.ts), and needs nothing else of the schema.
+ *
+ * src/core/schema/described-field.ts defines a field's *description* and *code*, and its *shown* and *stored* values.
+ */
 import { HearsayError } from '../../../../../crdts/errors/error.ts';
 import type { Catalog, DescribedCollection } from '../../../../core/schema/catalog.ts';
 import type { DescribedField } from '../../../../core/schema/described-field.ts';

@@ -1,4 +1,9 @@
-/** Reads the stored rows of a described collection. */
+/**
+ * Reads the stored rows of a described collection.
+ *
+ * A collection or row is *described* if the member has its schema as plain data (src/core/schema/description.ts).
+ * src/app/collections/schema/definition.ts explains the internal fields of a row.
+ */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { readStored } from '../../../../../crdts/errors/corruption.ts';
 import { type Host, isPresent, readRecord } from '../../../../../crdts/handles/host.ts';

@@ -4,6 +4,8 @@
  *
  * The caller acts like a device. It leaves the rows that it may not read, which become orphans, and fails for those that
  * it may read but not write.
+ *
+ * A collection or row is *described* if the member has its schema as plain data (src/core/schema/description.ts).
  */
 import { overLimit } from '../../../../../crdts/errors/error.ts';
 import { type Host, removeUnder } from '../../../../../crdts/handles/host.ts';
@@ -79,13 +81,16 @@ export function writeCascade(
   host.write(cleared().map(clearingOf));
   for (const [key, { collection }] of deleted) {
     const { documents, files } = belongingsAt(key, collection.description);
-    // In a row that is gone already, documents, files and edits stay until their devices have got them back.
+    // A row that is gone already keeps its documents and files, for the same reason as its edits (`deleteMap`).
     for (const prefix of exists(host, key) ? [...files, ...documents] : []) removeUnder(host, prefix);
     deleteMap(host, key);
   }
 }
 
-/** If the map is a row that is gone already, its edits stay until their devices have got them back. */
+/**
+ * Deletes the map. If it is a row that is gone already, it may have edits that were concurrent with that delete. They
+ * stay, because the leaves that wrote them need them to list them as unsaved (lost-rows.ts).
+ */
 export function deleteMap<Written>(host: Host<Written>, key: string): Written {
   const map = mapOf(key);
   if (unclaimedIn(host, map).length === 0) return removeUnder(host, map);

@@ -4,6 +4,8 @@
  *
  * An *issue* fails the request. A *warning* goes into the response of a write that has to stay possible, such as the first
  * field of a row that a script builds field by field.
+ *
+ * A collection or row is *described* if the member has its schema as plain data (src/core/schema/description.ts).
  */
 import { HearsayError } from '../../../../../crdts/errors/error.ts';
 import { ID, TRASHED } from '../../../../../crdts/rows/row-layout.ts';

@@ -7,6 +7,8 @@
  * values differ. Any other request is split into cells and takes the general path (table-import.ts).
  *
  * Invariant: both paths make the same edits in the same order, and report the same error.
+ *
+ * A *cell* is the register item for one field of a row item.
  */
 import { documentsAt } from '../../../../../crdts/documents/chunk-path.ts';
 import type { Edit } from '../../../../../crdts/engine/engine.ts';

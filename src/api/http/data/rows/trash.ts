@@ -3,6 +3,9 @@
  *
  * These need no description, because a client may have a definition that the member lacks. Each function tests the row
  * and writes in one step, so it must run inside a batch.
+ *
+ * A *description* is a collection's schema as plain data (src/core/schema/description.ts). crdts/rows/closed-mark.ts
+ * defines the *mark* of a row in the trash, and a *closed* row.
  */
 import { HearsayError } from '../../../../../crdts/errors/error.ts';
 import { removeUnder } from '../../../../../crdts/handles/host.ts';
