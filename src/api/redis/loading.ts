@@ -18,7 +18,10 @@ export interface LoadingParts {
   /** True if the member was started alone, or has caught up with those that are on. */
   readonly isReady: () => boolean;
   readonly isConnected: () => boolean;
-  /** True while it has met only members that are as new as itself. */
+  /**
+   * True while it may lack acknowledged writes, as a new or restored member may (`isBehind` in
+   * src/core/replica/members/catch-up.ts).
+   */
   readonly isBehind: () => boolean;
 }
 

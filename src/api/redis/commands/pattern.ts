@@ -11,7 +11,7 @@ import { type Bytes, RedisError } from '../replies.ts';
 /** A byte, a table with 1 for each accepted byte, or a wildcard. */
 type Part = number | Uint8Array | '*' | '?';
 
-/** So many steps take about as long as reading a record. */
+/** So many steps take about as long as reading a record, which is one unit of *work* (src/api/redis/limits.ts). */
 const STEPS_PER_WORK = 256;
 
 export class Pattern {

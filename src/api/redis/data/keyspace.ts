@@ -38,7 +38,11 @@ export class Keyspace {
     this.#writeOptions = caller.token === null && !hasRules ? undefined : { w, scope: { token: caller.token } };
   }
 
-  /** Rules and quotas validate whole batches, so they rule out a delete in slices. */
+  /**
+   * Whether write rules or a quota apply to this client. They validate whole batches, so the store must not remove a
+   * large key in the background (`Transaction.largeRemoval`). src/api/redis/commands/removal.ts deletes it in several
+   * batches instead.
+   */
   get isValidated(): boolean {
     return this.parts.replica.rules?.evaluator.appliesTo(this.parts.caller.token) === true;
   }
