@@ -1,4 +1,8 @@
-/** Reads what the members report about their web app (core/cluster/web-app.ts). */
+/**
+ * Reads what the members report about their web app (core/cluster/web-app.ts).
+ *
+ * A report is replicated as JSON, so the field names of `AppReport` must not change.
+ */
 import { isCurrent } from '../../core/cluster/membership.ts';
 import { appReportOf } from '../../core/cluster/web-app.ts';
 import type { Node } from '../../runtime/node/node.ts';

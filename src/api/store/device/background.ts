@@ -6,6 +6,10 @@
  *                 fetches the changes of a space that is kept up to date
  *
  * Turns are limited in time while others wait, so that spaces whose holders are down do not block the rest.
+ *
+ * A space is *closed* while the app has no handle of it, and *loaded* while it is in memory. A *step* is a load, unload
+ * or erasure, and managed-space.ts runs those of one space one after the other. loss-watch.ts defines *lost*, and
+ * kept-spaces.ts defines *kept up to date*.
  */
 import { idle, type Timer } from '../../../platform/system/timers.ts';
 import type { Loaded } from './space-storage.ts';

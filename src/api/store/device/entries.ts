@@ -4,6 +4,9 @@
  * Invariant: a tally in the list is never too low. An entry loses its tally, durably, before its space is loaded, and gets
  * a new one when the space has closed. After a crash, the spaces without a tally are loaded and counted. While the
  * list's storage stalls, `SpaceStorage` must remember the spaces that it loads, for `discover`.
+ *
+ * A *tally* counts the user's work in a space that is on no member (tally.ts). The field names of `Entry` and `Tally`
+ * are stored, so they must not change.
  */
 import { decodeUtf8, encodeUtf8 } from '../../../../crdts/encoding/bytes.ts';
 import { isCount } from '../../../platform/system/checks.ts';

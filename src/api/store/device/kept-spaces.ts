@@ -15,7 +15,7 @@ import type { Connection } from '../../../platform/transport/contract.ts';
 import type { SharedNetwork } from '../../../runtime/spaces/leaves/shared-network.ts';
 import type { LocalSpace } from '../space/local-space.ts';
 
-/** The names, as JSON. */
+/** The key under which the default space stores the names, as JSON (docs/reference/FORMATS.md). It must not change. */
 const KEPT_KEY = 'h\0\0N';
 
 /** The pause before the next channel, by how the last one has ended. */

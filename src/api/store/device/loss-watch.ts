@@ -7,6 +7,9 @@
  *
  * If the user may read only part of a space, the answer does not say whether that part has shrunk. Such a space is loaded
  * after a `reauthorize`, and after each new connection, which may have missed one. The regular question leaves it alone.
+ *
+ * A space is *lost* if the user may no longer read it. To *suspect* a space is to have it loaded so that it finds out.
+ * A *doubt* is the member's signal to ask again. src/core/protocol/lost-spaces.ts has the messages.
  */
 import { idle, type Timer } from '../../../platform/system/timers.ts';
 import type { SharedNetwork } from '../../../runtime/spaces/leaves/shared-network.ts';

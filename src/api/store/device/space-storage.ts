@@ -1,4 +1,9 @@
-/** What `DeviceSpaces` needs from its platform: a place for each named space, and a way to load it. */
+/**
+ * What `DeviceSpaces` needs from its platform: a place for each named space, and a way to load it.
+ *
+ * A *tally* counts the user's work in a space that is on no member (tally.ts). entries.ts describes the durable *list*
+ * of the device's spaces and their tallies.
+ */
 import type { HearsayError } from '../../../../crdts/errors/error.ts';
 import type { Returns } from '../../../core/replica/recovery/returns.ts';
 import type { Tally } from '../../types/device.ts';

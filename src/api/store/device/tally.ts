@@ -1,4 +1,9 @@
-/** Counts the user's work in one space of a leaf that is on no member. */
+/**
+ * Counts the user's work in one space of a leaf that is on no member.
+ *
+ * The result is the space's *tally*. It is stored (entries.ts), and decides whether the device counts as saved, so it
+ * must never be too low. `Tally` in src/api/types/device.ts explains the states of a space.
+ */
 import type { OrderedStore } from '../../../../crdts/ordered/store.ts';
 import { REFUSED, UNLISTED } from '../../../core/replica/outcomes/stored-refusals.ts';
 import { FINAL, LACKING, WITHHELD, WITHHELD_END } from '../../../core/replica/outcomes/withholding.ts';
@@ -17,7 +22,7 @@ export const unwrittenCountOf = ({ node, context }: LocalSpace): number =>
 export class Tallier {
   readonly #space: LocalSpace;
   #last: Tally | undefined;
-  /** The space's `forgetCount` at the last count. -1 if the space has moved since. */
+  /** The space's `forgetCount` at the last count. -1 if `moved` was called since. */
   #countedAt = -1;
 
   constructor(space: LocalSpace) {
