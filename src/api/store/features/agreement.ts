@@ -2,6 +2,8 @@
  * The agreement feature of a member. running-agreement.ts has the work, and a store without peers loads it on first use.
  *
  * Invariant: until it runs, this member has no vote, no view and no connection. Agreement is then off, and nothing can change that.
+ *
+ * A *vote* is the member's stored voting state (src/runtime/agreement/voting-file.ts).
  */
 import { storeClosed } from '../../../platform/storage/refusals.ts';
 import { OFF, reportOf } from '../../../runtime/agreement/report.ts';

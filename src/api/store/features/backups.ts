@@ -23,7 +23,10 @@ export interface MemberBackups extends Feature {
   start(): Promise<void>;
 }
 
-/** `found` are the backups that were in the directory before the member could be reached, if it has rules. */
+/**
+ * `found` are the backups that were in the directory before the member could be reached. It is empty unless the member
+ * has write rules. From them, the member notices that it has lost its data (src/core/replica/recovery/empty-member.ts).
+ */
 export function memberBackups(
   local: LocalSpace,
   options: BackupsConfig,

@@ -11,7 +11,7 @@ import type { CatchUp } from '../../types/status.ts';
 import type { LocalSpace } from '../space/local-space.ts';
 import type { Feature } from './feature.ts';
 
-/** The wall-clock time up to which the copy has the members' writes. */
+/** The stored key of the wall-clock time up to which the copy has the members' writes. */
 const AS_OF_KEY = 'h\0\0A';
 /** How much too early that time can be after a crash. */
 const STORE_MS = 60_000;

@@ -8,7 +8,10 @@ import { isComposing } from '../space/drafting.ts';
 import type { SpaceBackend } from '../space/backend.ts';
 import type { AgreementCalls } from './feature.ts';
 
-/** The coordination itself is made on first use. `open` has those that were not released yet, and is shared with all forks. */
+/**
+ * Returns calls whose `Coordination`, which owns their workers and leases, is made on first use. Only a fork passes
+ * `open`: the coordinations that were not released yet, which the first calls share with all their forks.
+ */
 export function callsThrough(
   space: Pick<SpaceBackend, 'status'>,
   gateway: () => Promise<Gateway>,

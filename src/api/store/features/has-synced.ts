@@ -3,7 +3,8 @@
  * an app that is offline cannot tell an empty space from one that it has never received. The data does not tell either:
  * the user may have written to the copy, or its first sync may have been cut.
  *
- * The key marks the copies that have *not* synced, so one of an earlier release counts as synced once it has met a member.
+ * The stored key `UNSYNCED_KEY` marks the copies that have *not* synced. A copy of an earlier release lacks it, and so
+ * counts as synced once it has met a member.
  */
 import { UNSYNCED_KEY } from '../../../core/cluster/identity.ts';
 import type { LocalSpace } from '../space/local-space.ts';

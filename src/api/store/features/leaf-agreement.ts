@@ -7,7 +7,7 @@ import { callsThrough } from './coordinating.ts';
 import type { AgreementCalls, AgreementFeature, LeafDial } from './feature.ts';
 import { LEAF_AGREEMENT_OPERATOR } from './refusing.ts';
 
-/** Followed by the key of a range, in UTF-8. */
+/** The prefix of the view's stored keys, which must not change. The key of a range follows it, in UTF-8. */
 export const LEAF_VIEW = 'h\0\0v';
 const LEAF_VIEW_END = 'h\0\0w';
 

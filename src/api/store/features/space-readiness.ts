@@ -1,6 +1,10 @@
 /**
  * When a space is ready and in sync. Unlike a store, a space has no links while it is idle, so having none is not being
  * cut off, and a caller that waits must make the copy open its channels.
+ *
+ * This is for a member's copy of a named space. The copy is *verified* once the member has compared it with the other
+ * serving holders since its start (`SlotView` in src/core/spaces/contract.ts). Its *partners* are the other holders
+ * that are connected.
  */
 import type { Node } from '../../../runtime/node/node.ts';
 import type { Config } from '../../../runtime/options/options.ts';

@@ -5,6 +5,9 @@
  *     idle ──the space starts, a mark arrives, or the program uses a collection──▶ scheduled ──▶ running
  *       ▲                                                                              ▲            │
  *       └───────────────────────────no row is left─────────────────────────────────────┴─next due───┘
+ *
+ * A row's *mark* is its register `~trashed`. A *note* here is the member's local entry for a marked row
+ * (src/core/replica/trash/trash-notes.ts). A *run* here is one call of `Purge.run`.
  */
 import { keysPrefix } from '../../../../crdts/encoding/path.ts';
 import type { HearsayError } from '../../../../crdts/errors/error.ts';

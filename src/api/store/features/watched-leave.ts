@@ -1,4 +1,7 @@
-/** A departure without a timeout: it goes on for as long as data moves. */
+/**
+ * A member's departure from its cluster that goes on for as long as data moves, up to `LEAVE_MS_MAX`.
+ * src/api/diagnosis/leave-progress.ts decides when it has stalled.
+ */
 import { HearsayError } from '../../../../crdts/errors/error.ts';
 import type { SpacesWait } from '../../../runtime/spaces/operator.ts';
 import { type Departure, LEAVE_MS_MAX, LEAVE_STALL_MS, LeaveProgress } from '../../diagnosis/leave-progress.ts';

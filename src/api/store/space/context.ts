@@ -1,6 +1,10 @@
 /**
  * What a space shares with its handles and views. Entry points such as `hearsay/live` and `hearsay/files` get one of those,
  * and find the rest here.
+ *
+ * Those entry points may come from another release, so most members of these types must keep their names and meanings.
+ * src/api/store/frozen-names.ts lists them. In a follower tab, reads come from a *mirror*, which applies each of the
+ * leader's commits as one *frame* (src/browser/follower/mirror.ts).
  */
 import type { Clock } from '../../../../crdts/causality/clock.ts';
 import type { Actor, Dot } from '../../../../crdts/causality/dot.ts';
@@ -41,6 +45,7 @@ export interface Observed {
   readonly interests?: readonly string[] | null;
   /** True for a mirror, which must not be written. */
   readonly isMirror?: boolean;
+  /** True while some value is known to be corrupt, and no member has supplied the correct one yet. */
   readonly isDoubtful?: boolean;
   /** The replica has changes that are not in a commit yet. */
   readonly isDirty?: boolean;

@@ -4,6 +4,9 @@
  * An eviction is no event, so a position does not show whether the reader knows of it. The number does (holding.ts). It
  * is written into the position as the dots of a reserved actor. Older releases therefore accept these cursors, and theirs
  * have the number 0.
+ *
+ * A leaf *evicts* keys when it stops holding them. A *position* is a clock (src/core/replica/data/feed.ts). Apps store
+ * cursors, so the format and the reserved actor's name must not change.
  */
 import type { Clock } from '../../../../crdts/causality/clock.ts';
 import type { Actor } from '../../../../crdts/causality/dot.ts';

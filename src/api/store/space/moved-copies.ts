@@ -3,6 +3,10 @@
  *
  * A copy has the fields, document chunks and file descriptions of the row and its children, in the form of refused records.
  * So `hearsay/accounts`, the documents and the files each read their part as they read any refusal.
+ *
+ * A *move* gives a row another parent, and a *return* writes the row again from its copy
+ * (src/app/accounts/erased-rows.ts). local-state.ts explains the local state. The bytes of `storedCopy` are a stored
+ * format, which tabs of other releases read.
  */
 import { Reader, Writer } from '../../../../crdts/encoding/bytes.ts';
 import { ID } from '../../../../crdts/rows/row-layout.ts';

@@ -2,7 +2,8 @@
  * Sessions: creates tokens that describe what a session has written and seen, and waits until this store has what a
  * token describes.
  *
- * Tokens are whole unless the clock has no short name (quorum/session.ts).
+ * A *whole* token stands for all that the session has seen. If the clock cannot be abbreviated enough for that, the
+ * token is *partial*. src/core/quorum/session.ts defines both kinds, and their format.
  *
  * ⚑ one-of-all: a partial token omits the events that all members have, on the assumption that the store that resumes
  * the session has them too. But if this store's directory was replaced by an older copy, it has lost such events

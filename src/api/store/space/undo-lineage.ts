@@ -3,6 +3,9 @@
  * follower tabs send them, and its leader tabs expect them. A lineage is turned into the dependencies of its write.
  *
  *     h n <number>    one lineage, as JSON
+ *
+ * The field names of `UndoLineage` and `Restored` are those of that JSON and of the messages between tabs, so they must
+ * not change.
  */
 import { decodeUtf8 } from '../../../../crdts/encoding/bytes.ts';
 import { clockOf } from '../../../../crdts/causality/clock.ts';

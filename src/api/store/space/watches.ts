@@ -4,6 +4,9 @@
  *
  * Invariant: without watches, a batch costs nothing here and no timer runs. A batch wakes only the watches that hold
  * one of its paths.
+ *
+ * A leaf's *interests* are the key prefixes that it holds. When they shrink, it *evicts* the keys outside them.
+ * src/core/replica/data/feed.ts explains positions.
  */
 import type { Engine } from '../../../../crdts/engine/engine.ts';
 import type { HearsayError } from '../../../../crdts/errors/error.ts';
