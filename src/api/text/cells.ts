@@ -9,6 +9,9 @@
  * with a formula after a separator. An
  * apostrophe precedes text that a spreadsheet would read as a formula or a number, or that import would read as JSON.
  * The header `~key` marks a file that follows these rules.
+ *
+ * Users keep these files and import them with later releases, so the format must stay readable. *Tagged JSON* is that
+ * of the HTTP API (src/api/http/json.ts).
  */
 import type { TypeName } from '../../../crdts/encoding/path.ts';
 import { escaped, isSteering, jsonText } from './controls.ts';
