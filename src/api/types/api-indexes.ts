@@ -1,6 +1,9 @@
 /**
  * How a client reads the indexes of a collection from a member. The member only returns ranges of stored entries. The client
  * chooses the ranges and decodes the entries, with the code of a store (src/app/collections/indexes/remote-finder.ts).
+ *
+ * `IndexRequest` and `IndexAnswer` are the JSON of `POST /v1/index`, so their field names must not change.
+ * src/app/collections/indexes/keys.ts explains the *parts* and *kinds* of an entry.
  */
 
 export interface IndexRequest {

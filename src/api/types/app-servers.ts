@@ -1,4 +1,9 @@
-/** What each member that serves a web app tells the others about it. `doctor` compares these reports. */
+/**
+ * What each member that serves a web app tells the others about it. `doctor` compares these reports.
+ *
+ * A report is stored as JSON in a replicated record, and is part of `GET /v1/status`. So its field names must not
+ * change. src/api/store/app-reports.ts reads it, and drops the fields that it does not know.
+ */
 import type { LanAddress } from '../../platform/discovery/contract.ts';
 
 export interface AppReport {
