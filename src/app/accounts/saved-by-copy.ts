@@ -1,4 +1,9 @@
-/** Finds the listed work that the copy of a moved row includes (erased-rows.ts), so that the row's return saves it too. */
+/**
+ * Finds the listed work that the copy of a moved row includes (erased-rows.ts), so that the row's return saves it too.
+ *
+ * *Listed work* is the refused records that the device lists as unsaved. erased-rows.ts defines *move*, *copy* and
+ * *return*.
+ */
 import { toByteString } from '../../../crdts/encoding/bytes.ts';
 import { addToGroup } from '../../../crdts/ordered/groups.ts';
 import { EDITED, ID } from '../../../crdts/rows/row-layout.ts';
