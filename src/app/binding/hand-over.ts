@@ -6,7 +6,7 @@
  *     it is offline, but has synced before   the page may come from a cache, and be older than the device
  *     this tab writes to the rows            the user must see that write
  *
- * Invariant: it never hands back.
+ * Invariant: once a query has shown the device's rows, it does not return to those of the server.
  */
 import { nameAt } from '../../../crdts/encoding/path.ts';
 import { HearsayError } from '../../../crdts/errors/error.ts';
