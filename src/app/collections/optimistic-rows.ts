@@ -1,6 +1,9 @@
 /**
  * The rows that TanStack DB shows while a mutation is under way. Like all rows, they show the outputs of validators.
  * A mutation carries only that row to its handler, so the inputs wait here until they are written.
+ *
+ * An *input* is a value as it is stored, and its *output* is what the field's validator returns for it. A *reading* is
+ * a pair of both (src/app/collections/schema/validation.ts).
  */
 import { ID, isId } from '../../../crdts/rows/row-layout.ts';
 import type { Collection } from './collection.ts';

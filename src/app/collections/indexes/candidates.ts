@@ -1,4 +1,9 @@
-/** Reads the entries that a query's fit selects (fit.ts). They describe the stored rows, and may be out of date (finder.ts). */
+/**
+ * Reads the entries that a query's fit selects (fit.ts). They describe the stored rows, and may be out of date
+ * (finder.ts).
+ *
+ * fit.ts defines *fit*, *combination* and *group*. keys.ts defines the *parts* and *kinds* of an entry.
+ */
 import { meetsAll } from '../queries/conditions.ts';
 import type { QueryPlan } from '../queries/query-plan.ts';
 import { rowOfValues, type ValidRow } from '../queries/row-list.ts';

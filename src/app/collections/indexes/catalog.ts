@@ -1,4 +1,9 @@
-/** The index sets of a space as a whole: numbering them, dropping those that no app uses, and deleting their keys. */
+/**
+ * The index sets of a space as a whole: numbering them, dropping those that no app uses, and deleting their keys.
+ *
+ * src/core/replica/data/index-sets.ts defines *index set*, *head*, *stamp* and *index manager*, and lists the stored
+ * keys. `IndexSet.keeper` is present while a set has an index manager.
+ */
 import type { Path } from '../../../../crdts/encoding/path.ts';
 import type { Key, OrderedStore } from '../../../../crdts/ordered/store.ts';
 import { endOfKeys } from '../../../../crdts/ordered/stored-map.ts';

@@ -4,6 +4,8 @@
  * The entries of one key are a *list* of ids in order. A prefix is the union of the lists of its keys, and a search is
  * the intersection of its prefixes. Each list can seek, so a rare word skips most entries of a common one, and the
  * first results cost the same in a collection of any size.
+ *
+ * fit.ts defines *fit*, keys.ts defines *part*, and word-index-manager.ts defines *wildcard*.
  */
 import type { Key } from '../../../../crdts/ordered/store.ts';
 import { endOfKeys } from '../../../../crdts/ordered/stored-map.ts';

@@ -7,6 +7,10 @@
  *
  * Standard Schema does not describe a validator, so the signature takes what it can see: the validator's properties,
  * and the source text of its functions. It cannot see what a function refers to. That is what `indexVersion` is for.
+ *
+ * A signature is stored with its index set, and HTTP clients send theirs to members. If a release computes another text
+ * for the same definition, its indexes are built again, and its clients cannot use the indexes of members of other
+ * releases.
  */
 import { hashOf } from '../../../../crdts/encoding/text-hashes.ts';
 import { inForm } from '../schema/conversion.ts';

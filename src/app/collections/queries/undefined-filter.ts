@@ -10,7 +10,10 @@ const PLACES_MAX = 100;
 
 const warned = new Set<string>();
 
-/** Warns once for each field and calling line. It must be called directly by a collection's `query`, `page`, `count` or `sum`. */
+/**
+ * Warns once for each field and calling line. It finds the app's line only if a collection's method, such as `query`,
+ * calls it directly. For the call in include.ts, it names a frame inside the library.
+ */
 export function warnOfUndefined({ name }: Definition, where: unknown): void {
   if (typeof where !== 'object' || where === null) return;
   for (const [field, value] of Object.entries(where)) {

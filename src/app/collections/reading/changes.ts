@@ -1,4 +1,9 @@
-/** Reports what changes in a table: its rows, and its problems. */
+/**
+ * Reports what changes in a table: its rows, and its problems.
+ *
+ * A *table* has the decoded rows of one collection (table.ts). A *problem* says why a stored row is invalid (rows.ts).
+ * Where `ids` is null, any row may have changed.
+ */
 import { type Live, LiveValue, reportErrors } from '../../live/live.ts';
 import type { AnyRow, Problem, StoredRow } from './rows.ts';
 import type { Table } from './table.ts';

@@ -7,6 +7,9 @@
  *   transformed again.
  *
  * An output that equals its input needs no entry, so most rows have none.
+ *
+ * An *input* is a stored value, and its *output* is what the field's validator returns for it. A *reading* is a pair of
+ * both.
  */
 import type { Column } from '../schema/column.ts';
 import { isSame, keyOf } from '../schema/equality.ts';

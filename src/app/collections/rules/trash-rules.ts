@@ -1,6 +1,11 @@
 /**
  * What a trash adds to the rules of a row (row-rules.ts). The function `delete` validates each change of the mark, so whoever may
  * delete a row may also restore it. Its `action` tells the two apart, and both from a purge.
+ *
+ * A row's *mark* is its register `~trashed`: the time of the delete, or false after a restore
+ * (src/app/collections/writing/trash.ts). A purge replaces the row with the *flag* `~purged` until its children are
+ * gone. A member *closes* a row whose retention is over with a *closure*, which repeats the mark as a default
+ * (crdts/rows/closed-mark.ts). Two writes *meet* if they are concurrent.
  */
 import { type Entry, ofKind } from '../../../../crdts/records/record.ts';
 import { closuresIn, isClosure } from '../../../../crdts/rows/closed-mark.ts';

@@ -1,4 +1,10 @@
-/** What the readers of zod, valibot and JSON Schema have in common. Each turns a validator into a `ValueType`. */
+/**
+ * What the readers of zod, valibot and JSON Schema have in common. Each turns a validator into a `ValueType`.
+ *
+ * The result becomes part of a description, which is a stored format. It must accept every value that the validator
+ * accepts (src/core/schema/description.ts). So a reader leaves out a check that it cannot express exactly, and sets
+ * `isPartial`.
+ */
 import type { Value } from '../../../../crdts/encoding/value.ts';
 import type { ValueKind, ValueType, Variant } from '../../../core/schema/description.ts';
 import { valueKindOf } from '../../../core/schema/value-types.ts';

@@ -1,4 +1,8 @@
-/** Reads what a validator of valibot accepts. It has no JSON Schema without a second package. */
+/**
+ * Reads what a validator of valibot accepts. It has no JSON Schema without a second package.
+ *
+ * findings.ts has the rule that the result must follow.
+ */
 import type { ValueType } from '../../../core/schema/description.ts';
 import {
   choicesOf,

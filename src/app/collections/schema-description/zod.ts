@@ -1,4 +1,8 @@
-/** Reads what a validator of zod 4 accepts. Its JSON Schema would lose dates, bigints and the flags of patterns. */
+/**
+ * Reads what a validator of zod 4 accepts. Its JSON Schema would lose dates, bigints and the flags of patterns.
+ *
+ * findings.ts has the rule that the result must follow.
+ */
 import type { ValueType } from '../../../core/schema/description.ts';
 import {
   choicesOf,

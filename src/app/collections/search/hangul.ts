@@ -1,6 +1,9 @@
 /**
  * Spells Korean as the keys that type it. On the way to 가방, an input holds ㄱ, 가, 갑 and 가바, because a consonant ends
  * one syllable until a vowel moves it to the next. As keystrokes, each of these is a prefix of ㄱㅏㅂㅏㅇ.
+ *
+ * The stored keys of the index of words have this spelling (words.ts). A change to it needs a new `WORDS_VERSION`
+ * (src/app/collections/indexes/signature.ts).
  */
 
 /** The final consonants, from U+11A8 on. */

@@ -6,6 +6,9 @@
  *
  * It depends only on the row and the typed text. Statistics of the collection, as in BM25, would differ between devices and
  * between spaces, and each write would move all rows of a live query and outdate its cursors.
+ *
+ * A *passage* is the text of one field, or of one element of it (row-text.ts). Cursors hold ranks
+ * (src/app/collections/queries/page-cursor.ts), so a change to the numbers misplaces those that apps have kept.
  */
 import type { Passage } from './row-text.ts';
 import { fold, isUnspaced } from './words.ts';

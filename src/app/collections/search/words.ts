@@ -10,6 +10,9 @@
  *
  * Invariant: every runtime gives the same words. So the kinds of characters come from a table (characters.ts), and
  * `Intl.Segmenter` is not used. See docs/internals/decisions/0034-search.md.
+ *
+ * Keys are stored in indexes, and clients look them up on members. A change to the keys of any text needs a new
+ * `WORDS_VERSION` (src/app/collections/indexes/signature.ts).
  */
 import { rangesOf } from './characters.ts';
 import { keystrokesOf } from './hangul.ts';

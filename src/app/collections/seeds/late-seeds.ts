@@ -4,8 +4,8 @@
  * Every replica that has called `seed` for the row does this. Rules take such a row for deleted, so they allow it to anybody.
  * A marker may arrive before its id, so this acts only while the store lacks no cause of what it holds.
  *
- * If the row was edited, only its `id` is removed. The rest is then like any edit that has met a delete: its writer hands it
- * back, and ../writing/leftovers.ts removes it.
+ * If the row was edited, only its `id` is removed. The rest is then like any edit that has met a delete: its writer
+ * lists it as unsaved, and src/app/collections/writing/leftovers.ts removes it.
  */
 import { removalsUnder } from '../../../../crdts/handles/host.ts';
 import { hostOf } from '../../../../crdts/handles/host-owner.ts';

@@ -4,6 +4,9 @@
  * On a leaf, a member may yet refuse this device's earlier removal of a tag or an optional value, and would then put
  * that value back into the deleted row. So the delete repeats those removals, and rules validate them with it.
  * It also depends on the device's earlier moves out of the row, and on those of the children that it erases (unsent-moves.ts).
+ *
+ * A *move* gives a row another parent, by changing a cascading reference. A *leftover* is a field that remains when an
+ * edit is concurrent with the delete of its row (leftovers.ts).
  */
 import type { Dot } from '../../../../crdts/causality/dot.ts';
 import { removalsUnder } from '../../../../crdts/handles/host.ts';
