@@ -15,6 +15,9 @@
  *
  * A follower tab cannot skip a chunk that the leader has not confirmed to it yet (F59). A leaf that sends records instead
  * of batches loses the dependencies (F147).
+ *
+ * F59 and F147 are known faults (docs/reference/KNOWN-FAULTS.md). A *draft* is a chunk that the store has not accepted
+ * yet, and may reject (`Chunk.isDraft`).
  */
 import type { Dot } from '../../../crdts/causality/dot.ts';
 import type { Chunk, DocumentLog } from '../../../crdts/documents/document-log.ts';

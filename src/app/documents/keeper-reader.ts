@@ -1,4 +1,9 @@
-/** Gives a document's library the chunks of its log, and knows which of them the library has. A part of keeper.ts. */
+/**
+ * Gives a document's library the chunks of its log, and knows which of them the library has. A part of keeper.ts.
+ *
+ * A *draft* is a chunk that the store has not accepted yet, and may reject (`Chunk.isDraft`). A long chunk is stored in
+ * several *parts*, each of which is named by its dot.
+ */
 import type { Chunk, DocumentLog } from '../../../crdts/documents/document-log.ts';
 import type { Write } from '../../runtime/node/write.ts';
 import { bytesOf } from './compaction.ts';

@@ -16,6 +16,7 @@ interface Cursor {
   readonly update: Uint8Array;
 }
 
+/** The topic and the field names of `Cursor` are sent to editors of other releases, so they must not change. */
 const TOPIC = 'y';
 
 export class Cursors {

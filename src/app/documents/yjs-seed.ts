@@ -4,6 +4,9 @@
  * Yjs identifies each inserted item by the random id of the client that inserted it. So if two people each insert the
  * same template, the merged document has it twice. Here the client ids are derived from the content instead. Equal
  * content then has equal ids, and Yjs keeps one copy.
+ *
+ * The ids are stored in documents, so their derivation must not change. Otherwise two releases that seed the same
+ * document would insert the content twice.
  */
 import * as Y from 'yjs';
 import { crc32 } from '../../../crdts/encoding/crc32.ts';
