@@ -1,6 +1,9 @@
 /**
  * Contents in memory. A *block* is a sequence of chunks of about 1 MB: the unit that is read from a Blob, verified,
  * kept in IndexedDB and given to a stream. A transfer holds one or two blocks, and up to four more on a fast line.
+ *
+ * A *chunk* here is a piece of a file's contents. src/core/protocol/files.ts defines it, and also *description* and
+ * *hash list*. Pages store blocks by their index (page-database.ts), so the size of a block must not change.
  */
 import { concat } from '../../../crdts/encoding/bytes.ts';
 import { HearsayError } from '../../../crdts/errors/error.ts';

@@ -10,6 +10,8 @@
  *
  * A low rate shrinks the window only if the answer is late. Otherwise it may just mean that little was requested, or that
  * TCP is in its slow start.
+ *
+ * A *chunk* here is a piece of a file's contents (src/core/protocol/files.ts). A request moves at most one.
  */
 import { REQUESTS_MAX } from '../../core/protocol/files.ts';
 

@@ -4,6 +4,9 @@
  * Later blocks are requested as soon as the connection's window reaches them, so the line does not drain between blocks.
  * Only the reader's progress moves the window. A stream that nobody reads therefore stops, and the call's signal ends the
  * requests that are left.
+ *
+ * blocks.ts defines *block*, and src/core/protocol/files.ts defines *chunk* and *hash list*. The *window* is the number
+ * of requests that may be in flight (chunk-window.ts).
  */
 import { concat } from '../../../crdts/encoding/bytes.ts';
 import { CHUNK_BYTES, chunkCountOf, type FileDescription, HASH_BYTES } from '../../core/protocol/files.ts';

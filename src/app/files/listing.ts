@@ -1,4 +1,9 @@
-/** Combines the descriptions in the store with the files that wait in a page's outbox. */
+/**
+ * Combines the descriptions in the store with the files that wait in a page's outbox.
+ *
+ * A *description* is the value of a file's register (src/core/protocol/files.ts). The *outbox* has the files that no
+ * member has yet (outbox.ts).
+ */
 import { keyPrefix, typed } from '../../../crdts/encoding/path.ts';
 import { registerConflicts } from '../../../crdts/types/register.ts';
 import { Cursor, hubOf } from '../live/hub.ts';

@@ -9,6 +9,9 @@
  * A fourth, empty table has a random name. It distinguishes the database from one that replaces it after `destroy`.
  *
  * Invariant: blocks exist only while `uploads` or `cached` has an entry with their name.
+ *
+ * Tabs of other releases open the same database. So its name and version, the tables, `nameOf` and `HASH_LIST` are a
+ * stored format. blocks.ts explains blocks.
  */
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import { removeUnlessStoreExists } from '../../platform/storage/indexeddb/side-database.ts';
