@@ -1,6 +1,8 @@
 /**
  * When a key's deadline passes, all its records read differently although none has changed. So do they when a late extension brings
  * the key back. This file adds those records to the paths of a step.
+ *
+ * A *step* is one change of what live values show (consistent-view.ts).
  */
 import { deadlinePath, isDeadlinePath } from '../../../crdts/deadlines/deadline-path.ts';
 import { isHidden } from '../../../crdts/records/hidden.ts';

@@ -7,6 +7,8 @@
  * The row is the nearest one above the file's key that the leaf had at the time, if any. So the leaf stores nothing for
  * each file, and all its tabs and runs get the same answer. Any other id matches by a chance of 2^-32. A match grants
  * no right.
+ *
+ * The ids are stored in descriptions, and later releases check them. So the computation must not change.
  */
 import { crc32 } from '../../../crdts/encoding/crc32.ts';
 import { hasCode } from '../../../crdts/errors/error.ts';

@@ -4,6 +4,8 @@
  *
  * An app may bundle this file and get its store from a node of another release. So the two `changing` fields must keep their
  * names and stay assignable. Only a space's one `Source` assigns them.
+ *
+ * source.ts explains the *mirror* and its *frames*, and consistent-view.ts the *view*.
  */
 import { Reader } from '../../../crdts/encoding/bytes.ts';
 import type { Engine } from '../../../crdts/engine/engine.ts';

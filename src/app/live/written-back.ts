@@ -4,6 +4,9 @@
  * a restart.
  *
  * Each is an item of the local state, and is listed as a refusal if it is lost.
+ *
+ * src/api/store/space/local-state.ts explains the local state, and has the stored form of an item. A file's
+ * *description* is the value of its register (src/core/protocol/files.ts).
  */
 import { digits } from '../../core/cluster/notices.ts';
 import { type LocalItems, LocalState } from '../../api/store/space/local-state.ts';

@@ -2,6 +2,8 @@
  * Finds the real dots of a large counter. Reads show one made-up entry with the same value instead, its *summary*
  * (crdts/engine/large-counters.ts). But an undo must name the additions that it restores or cancels, and a trace must
  * notice another writer's reset. Reading all dots is slow, so only a reset does that.
+ *
+ * A *trace* follows what an undo history has done to one record (trace.ts).
  */
 import type { Actor } from '../../../../crdts/causality/dot.ts';
 import { type Entry, ofKind, type StoredRecord, TOMBSTONE } from '../../../../crdts/records/record.ts';

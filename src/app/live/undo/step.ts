@@ -4,6 +4,8 @@
  *
  * A file is stored as a register that holds its *description*. To a step, that register reads as absent, because
  * files.ts brings files back in another way.
+ *
+ * undo.ts introduces the history and its rules. trace.ts defines *trace* and *overtaken*, and units.ts defines *unit*.
  */
 import { isPresent } from '../../../../crdts/handles/host.ts';
 import { type Path, typeOf } from '../../../../crdts/encoding/path.ts';

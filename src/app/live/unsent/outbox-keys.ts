@@ -3,6 +3,9 @@
  *
  * A running `put` counts as unwritten work, and ends when the outbox has its file. This file reads the outbox a moment later.
  * It keeps the key meanwhile, or the file would look sent in between.
+ *
+ * src/app/files/outbox.ts explains the outbox and the states of its entries. *Unwritten work* is only in memory
+ * (src/api/store/space/unwritten.ts).
  */
 import type { OutboxReader } from '../../../api/store/features/feature.ts';
 import type { Unwritten } from '../../../api/store/space/unwritten.ts';
