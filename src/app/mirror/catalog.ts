@@ -4,6 +4,9 @@
  * The mirror *labels* each of its tables, in a comment on the primary key, with its own columns and the table's OID. So it
  * knows its tables after `mirror_state` was dropped. It also knows a table that was restored from a dump, which keeps its
  * label but gets a new OID. The label also has the number of the table's file, which `TRUNCATE` changes.
+ *
+ * A `Table` is stored as JSON, in its label and in `mirror_state`. So its field names and those of `Label` must not
+ * change.
  */
 import { COLUMN_TYPES, type ColumnType } from './cells.ts';
 import type { Database } from './database.ts';

@@ -4,6 +4,8 @@
  * Neither `text` nor `jsonb` can hold NUL. It is written as `␀0`, and `␀` (U+2400) itself as `␀␀`, so that different keys
  * stay different and a reader can restore the value. A key has at most 1 KiB, in which NUL takes two bytes. Escaping at most
  * doubles that, so a space and a key always fit the 2,704 bytes of an index entry.
+ *
+ * Users query these texts, and they are in the primary keys of existing tables. So the escaping must not change.
  */
 import type { Value } from '../../../crdts/encoding/value.ts';
 import { toJson } from '../../api/http/json.ts';

@@ -27,7 +27,10 @@ export interface Mirrored {
 export class Collections {
   readonly all: readonly Mirrored[];
   readonly references: References;
-  /** Changes if the same data may give other rows. */
+  /**
+   * Changes if the same data may give other rows. It is part of the signature in `mirror_state` (state.ts), so any
+   * change to its computation makes existing mirrors copy all data again.
+   */
   readonly signature: string;
   readonly #byName: ReadonlyMap<string, Mirrored>;
   readonly #withPatterns: readonly Mirrored[];

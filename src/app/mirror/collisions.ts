@@ -12,7 +12,10 @@ import { literal, PARKED, PROBLEMS, qualified } from './names.ts';
 /** Real duplicates are tried again and again. This keeps them to a twentieth of the time. */
 const REST_FACTOR = 20;
 
-/** Returns the cell that parks a row. `row` is JSON. `reason` is the problem that remains once the row is back. */
+/**
+ * Returns the cell that parks a row. `row` is JSON. `reason` is the problem that remains once the row is back. The cell
+ * is stored, and `retryingBlock` reads its fields by name.
+ */
 export const parkedCell = (table: string, row: string, reason: string | null): string =>
   `{"table": ${JSON.stringify(table)}, "reason": ${JSON.stringify(reason)}, "row": ${row}}`;
 

@@ -43,7 +43,10 @@ export function typeOfField(column: Column): ColumnType | undefined {
   return isUnion ? 'jsonb' : typeOfValue(readingOf(column, undefined)?.output);
 }
 
-/** Returns what can be known of a field's validator. If that changes, stored rows may read differently. */
+/**
+ * Returns what can be known of a field's validator. If that changes, stored rows may read differently. It goes into the
+ * stored signature (collections.ts), so a change here or to `SAMPLES` makes existing mirrors copy all data again.
+ */
 export const traitsOf = (column: Column): unknown => [
   column.name,
   column.storedName,

@@ -1,6 +1,9 @@
 /**
  * The names of tables and columns. A name is used as it is, in quotes, if Postgres allows that. Any other gets a name that
  * starts with `~`. Names that start with `~` are never used as they are, so two names never get the same one.
+ *
+ * These names exist in users' databases and queries. So neither the constants nor the way in which a name is derived
+ * may change.
  */
 import { createHash } from 'node:crypto';
 

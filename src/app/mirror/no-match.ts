@@ -5,6 +5,8 @@
  *
  * Both need two things: an option that matches nothing, and rows that the options no longer cover. So a first copy may
  * be empty, and so may a copy after the data was deleted.
+ *
+ * A *copy* here is the delivery of all data after a reset of the feed. plan.ts explains resets and *sweeps*.
  */
 import type { Mirrored } from './collections.ts';
 import type { Database } from './database.ts';

@@ -6,6 +6,8 @@
  * During a reset, a parent may only seem to be missing, as when `comments` is copied before `tasks` after an upgrade.
  * Deleting its children would take them from reports, and lose the user's own columns. So they only get an old generation,
  * and the sweep deletes those whose parent never came.
+ *
+ * related-rows.ts explains the stored *copy* of a row. plan.ts explains *reset*, *generation* and *sweep*.
  */
 import type { Table } from './catalog.ts';
 import { escaped } from './cells.ts';

@@ -2,10 +2,11 @@
  * Refuses to follow a cluster other than the one that has filled the tables. Its feed would start with a reset, so a wrong
  * `--url` would replace all rows.
  *
- * The tables record the cluster's id, or the node's id while a lone member has none. Without a key, a cluster takes the id of
- * its founder, and may later merge into another. So the recorded id may also be that of a current or former member.
+ * The tables record the cluster's id, or the node's id while a lone member has none. Without a key, a cluster takes the
+ * id of its bootstrap node, and may later merge into another. So the recorded id may also be that of a current or
+ * former member.
  *
- * Limitation: clusters that were founded with one key, or restored from one backup, have the same id.
+ * Limitation: clusters that were bootstrapped with one key, or restored from one backup, have the same id.
  */
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import { isTemporary } from '../../api/client/feed-session.ts';

@@ -6,6 +6,9 @@
  * generation, and its end deletes the older rows of the space. A reset ends when the feed has caught up, and then deletes the
  * older rows of all spaces. Later writes never have an older generation, so a batch can run its writes first and these
  * sweeps last. The generations of unfinished listings are stored with the position, and so survive a crash.
+ *
+ * In a *listing*, the feed delivers all keys of one space. After a *reset*, it delivers all spaces again. `Progress` is
+ * stored as JSON (state.ts), so its field names must not change.
  */
 import type { FeedBatch } from '../../runtime/feed/contract.ts';
 import type { Table } from './catalog.ts';

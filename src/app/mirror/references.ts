@@ -1,4 +1,9 @@
-/** Reads from the state of a key whether it is a row that refers to others or may be referred to. It does no I/O. */
+/**
+ * Reads from the state of a key whether it is a row that refers to others or may be referred to. It does no I/O.
+ *
+ * A `Link` is one reference of a row, and no connection. Except for `field`, its fields are stored by name in a `Copy`
+ * (related-rows.ts). orphans.ts says what the mirror does with them.
+ */
 import type { TypeName } from '../../../crdts/encoding/path.ts';
 import { ID, isId, isTrashMark, TRASHED } from '../../../crdts/rows/row-layout.ts';
 import type { KeyDeleted, KeySet, KeyUnreadable } from '../../core/feed/change.ts';

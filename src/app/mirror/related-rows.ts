@@ -4,6 +4,9 @@
  *     cascades   the keys of the rows that it cascades from, to find its ancestors
  *     parents    the address of each row that it refers to. An index on them finds the children of a row
  *     copy       a `Copy`, if the row has a table and refers to another
+ *
+ * A *cell* is the text from which Postgres reads a value (cells.ts), and an *address* joins the cells of a space and a
+ * key. Addresses and the JSON of `Copy` are stored, so `SEPARATOR` and the field names must not change.
  */
 import type { Table } from './catalog.ts';
 import { columnName } from './names.ts';

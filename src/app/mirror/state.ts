@@ -3,6 +3,9 @@
  *
  * Each transaction replaces the row's random `revision`, provided that it still has the one that this process last saw.
  * A process that was paused while another one took over therefore cannot write.
+ *
+ * `Details` is stored as JSON in the column `details`, so its field names must not change. A release refuses a row with
+ * another `FORMAT` than its own.
  */
 import { randomUUID } from 'node:crypto';
 import { HearsayError } from '../../../crdts/errors/error.ts';
