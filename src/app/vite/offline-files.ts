@@ -77,7 +77,8 @@ export async function cachedFilesOf(site: SiteFiles, built: readonly string[]): 
     const html = bytes.toString();
     const loaded = code.filter((each) => html.includes(each));
     if (needed.has(path)) for (const each of loaded) needed.add(each);
-    // Hashed names tell this build's page from another build's. A page that loads nothing has only its title.
+    // The worker recognises a page that a host has rewritten by its `marks` (service-worker.ts). Hashed names tell this
+    // build's page from another build's. A page that loads nothing has only its title.
     files.push({
       ...file,
       marks: loaded.length > 0 ? loaded : (/(?<=<title>)[^<]+/i.exec(html) ?? []).map((title) => title.trim()),

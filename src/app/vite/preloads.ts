@@ -8,7 +8,11 @@
 import { posix } from 'node:path';
 import type { HtmlTagDescriptor, IndexHtmlTransformContext, ResolvedConfig, Rollup } from 'vite';
 
-/** Chunks of dist/browser. Nearly every page in production has a token. */
+/**
+ * Chunks of dist/browser. bundling/browser.ts names them after src/browser/sign-in/seal.ts and
+ * src/browser/spaces/spaces.ts, so these patterns must follow a rename of those files. Nearly every page in production
+ * has a token, so that chunk is always preloaded.
+ */
 const TOKEN_CHUNK = /\/browser\/seal-[0-9a-f]{8}\.js$/;
 const SPACES_CHUNK = /\/browser\/spaces-[0-9a-f]{8}\.js$/;
 

@@ -37,7 +37,8 @@ export function useComputed<T>(compute: (read: Read) => T): ComputedRef<T> {
     try {
       return { seen, value: compute(read) };
     } catch (error) {
-      // Only the app's own read throws. The app may delay that until the store is open.
+      // The watcher in `follow` reads `run` at once, so the error is kept until the app reads the result. The app may
+      // delay that until the store is open.
       return { seen, error };
     }
   });
