@@ -2,6 +2,9 @@
  * Handles what a leader tab sends to this one (tabs.ts): who leads, its status, durable frames and answers.
  *
  * An answer is passed on after the mirror has caught up with it, so that the caller's reads show the result.
+ *
+ * The *mirror* is this tab's read-only copy of the store, and a *frame* is one numbered commit (mirror.ts).
+ * store-location.ts defines `here` and `elsewhere`.
  */
 import { type HearsayError, hasCode } from '../../../crdts/errors/error.ts';
 import type { ConnectionOptions } from '../tabs/connection-options.ts';
@@ -81,7 +84,7 @@ export class LeaderListener {
     if (leader !== location.leader) following.repeat();
     location.leader = leader;
     this.#parts.status.save(status, applied?.get(tab) ?? 0, statusFrame, `${leader} ${syncChangeCount}`);
-    // This tab's own message may predate a renewal.
+    // This tab's own message may predate a renewal of the token, so its options must not replace the current ones.
     if (!leader.startsWith(tab)) this.#parts.options.json = options ?? this.#parts.options.json;
     following.memberCount = memberCount;
     this.#parts.statusChanged();

@@ -16,7 +16,10 @@ import type { Chain, Totals } from '../../../crdts/types/counter.ts';
 import { type Addition, clockOfRanges, toRanges } from './results.ts';
 import type { DotRanges } from '../tabs/tabs.ts';
 
-/** Followed by the chain's actor and first event. The value is the ranges of its `Units` as JSON. */
+/**
+ * Followed by the chain's actor and first event. The value is the ranges of its `Units` as JSON. A later leader may be
+ * of another release, so the key and the value's format must not change.
+ */
 const CANCELLED: Key = 'h\0\0c';
 /** A chain matters only until the resets that are on their way have arrived. */
 const CHAINS_MAX = 1_000;

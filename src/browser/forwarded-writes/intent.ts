@@ -2,6 +2,9 @@
  * An edit is a function, so it cannot be sent to another tab. An *intent* is its serialisable form, such as "add 1 to
  * this counter". The leader tab turns the intent back into an edit and evaluates that against the store's current
  * state. So concurrent additions to a counter from two tabs behave like two additions in one program.
+ *
+ * An intent is part of a `ForwardedWrite` (tabs.ts), which tabs of different releases exchange and store. So the names
+ * of its fields must not change. That includes the fields of `Edit` that travel as `attributes`.
  */
 import type { Actor, Dot } from '../../../crdts/causality/dot.ts';
 import type { Edit } from '../../../crdts/engine/engine.ts';

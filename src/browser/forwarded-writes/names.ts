@@ -1,6 +1,9 @@
 /**
  * The dots under which a tab's reads show one of its forwarded writes: first provisional ones, then those from the
  * leader.
+ *
+ * src/api/store/space/provisional.ts defines provisional dots. The *mirror* is the tab's read-only copy of the store
+ * (src/browser/follower/mirror.ts).
  */
 import { type Clock, clockOf } from '../../../crdts/causality/clock.ts';
 import type { Dot } from '../../../crdts/causality/dot.ts';

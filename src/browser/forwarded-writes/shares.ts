@@ -1,6 +1,10 @@
 /**
  * Checks a tab's takes and gifts against the leader's share. The tab has decided them from its mirror, so two tabs may have
  * counted on the same items.
+ *
+ * The *mirror* is the tab's copy of the store, which may be behind (src/browser/follower/mirror.ts).
+ * crdts/stocks/stock-path.ts lists the *lines* of a stock's ledger with their signs, and share-manager.ts defines
+ * *fenced*.
  */
 import type { Path } from '../../../crdts/encoding/path.ts';
 import { isHappened, stockRecordAt } from '../../../crdts/stocks/stock-path.ts';
@@ -16,7 +20,7 @@ export function shortageOf(intents: readonly Intent[], manager: ShareManager): R
     const record = 'amount' in intent ? stockRecordAt(intent.path) : null;
     if (!record?.line || !('amount' in intent)) continue;
     const { map, generation, line } = record;
-    // The device has had another id since the tab decided.
+    // Only a line's own shareholder may write it, and the device's id has changed since the tab decided.
     if (line.writer !== shareholder)
       return new Refusal(intent.path, manager.ledgerOf(map).shortage(shareholder, intent.amount, true));
     const sum = spent.get(map + generation) ?? { map, generation, amount: 0 };

@@ -5,6 +5,8 @@
  * members have changed, and not at each reconnect. It also looks after each recovery window to which it has returned its
  * records, which covers a disk that was rolled back. It stores these ids when it has finished, so a reload in between
  * looks again. A page without files loads no further code.
+ *
+ * To *return* a file is to upload its cached contents again. `home` is the store's default space.
  */
 import type { FilesFeature } from '../../api/store/features/feature.ts';
 import type { LocalSpace } from '../../api/store/space/local-space.ts';
@@ -14,7 +16,7 @@ import { backoffMs } from '../../core/cluster/backoff.ts';
 import { isMissing } from '../../platform/storage/indexeddb/side-database.ts';
 import { idle, type Timer } from '../../platform/system/timers.ts';
 
-/** The ids of the members, and of the last recovery window, at the last finished pass. */
+/** A stored key. Its value has the ids of the members, and of the last recovery window, at the last finished pass. */
 const CHECKED_KEY = 'h\0\0F';
 /** The pause after an unfinished pass doubles between these. */
 const RETRY_MS_MIN = 1_000;

@@ -5,6 +5,8 @@
  *     leader: who?  ──▶  each tab with a function: here  ──▶  leader, to the first: call  ──▶  that tab: result
  *
  * The leader prefers the tab that last called `renewToken`, then itself.
+ *
+ * Tabs of different releases take part, so the channel's name, the fields of `Message` and its types must not change.
  */
 import type { TokenFunction } from '../../runtime/options/options.ts';
 

@@ -1,4 +1,8 @@
-/** The part of `hearsay/files` that the store's leader runs by itself (uploads.ts). It is loaded on demand. */
+/**
+ * The part of `hearsay/files` that the store's leader runs by itself (uploads.ts). It is loaded on demand.
+ *
+ * The *outbox* has the files that a page has stored and no member has yet (src/app/files/outbox.ts).
+ */
 import type { FilesFeature } from '../../api/store/features/feature.ts';
 import type { SpaceApi } from '../../api/store/space/space-api.ts';
 import { Cache } from '../../app/files/cache.ts';

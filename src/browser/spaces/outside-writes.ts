@@ -3,6 +3,9 @@
  *
  * - A tab has closed, and left writes in `localStorage` (rescue.ts).
  * - `open({ space })` has made the database, in any release, or has written to it (written-mark.ts).
+ *
+ * The *list* is the device's durable list of its spaces. A space's *tally* in it counts the user's work that is on no
+ * member (device-spaces.ts).
  */
 import { storedKeys } from '../storage/rescue.ts';
 import { nameInSpace, spacesAmong } from './space-names.ts';

@@ -2,6 +2,8 @@
  * Decides whether this tab leads a named space. Only the store's leader has the connections, so only that tab stands, and
  * only while it has the space loaded. It stands in the ordinary election (election.ts), because a tab that has opened the
  * space with `open({ space })` may lead it too. The store's leader then follows that tab, which has its own connection.
+ *
+ * To *stand* is to be a candidate in that election (src/browser/tabs/election.ts).
  */
 import { Election, type ElectionParts, type Electing } from '../tabs/election.ts';
 

@@ -6,7 +6,7 @@
  */
 import type { SignIn } from '../../runtime/leaves/sign-in.ts';
 
-/** `name` is that of the space's database. */
+/** `name` is that of the space's database. The key is a stored format (docs/reference/FORMATS.md). */
 export const ownerKeyOf = (name: string): string => `hearsay owner: ${name}`;
 
 /** Records the user now, or when a token first names one. */

@@ -1,6 +1,9 @@
 /**
  * Completes `status().unsaved` in a tab that was opened with `space`. The leader counts the writes. This adds the files in
  * the outbox, and the work that is only in some tab's memory (tab-work.ts). It also uploads those files.
+ *
+ * The *outbox* has the files that wait for upload (uploads.ts). The device's *list* of spaces is described in
+ * device-spaces.ts, and written-mark.ts says why it must be told of writes.
  */
 import { NOTHING } from '../../api/store/device/tally.ts';
 import type { SpaceApi } from '../../api/store/space/space-api.ts';

@@ -1,4 +1,9 @@
-/** How a store in a page reaches its named spaces. Their code is in spaces/, and is loaded on demand. */
+/**
+ * How a store in a page reaches its named spaces. Their code is in spaces/, and is loaded on demand.
+ *
+ * page-spaces.ts implements `SpacesOfTab`. The *list* is the device's durable list of its spaces (device-spaces.ts). A
+ * *term* is one period in which a tab leads the store (leader-term.ts).
+ */
 import type { DeviceHome } from '../../api/store/device/connected-space.ts';
 import type { LeafDial, SpaceFeatures } from '../../api/store/features/feature.ts';
 import { LEAF_SPACES } from '../../api/store/features/refusing.ts';
@@ -11,7 +16,10 @@ import type { Network } from '../../runtime/mesh/network.ts';
 import type { ReturnPass } from '../leader/file-returns.ts';
 import type { SpaceWork } from '../status/tab-work.ts';
 
-/** Present once the app has used `space` or `device`. Each later leader then loads the code by itself. */
+/**
+ * A stored key. It is present once the app has used `space` or `device`. Each later leader then loads the code by
+ * itself.
+ */
 export const USES_SPACES_KEY = 'h\0\0j';
 
 /** A store that is open in this tab, and what its named spaces share. */

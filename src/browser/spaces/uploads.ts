@@ -1,6 +1,9 @@
 /**
  * In the store's leader, and with `open({ space })`: counts the files of one space that no member has, and uploads them.
  * The tab that stored them may be gone, and the app may not have loaded `hearsay/files`.
+ *
+ * Those files are in the space's *outbox* (src/app/files/outbox.ts). A *tally* counts the user's work in a space that
+ * is on no member (device-spaces.ts).
  */
 import type { FilesFeature } from '../../api/store/features/feature.ts';
 import type { SpaceApi } from '../../api/store/space/space-api.ts';

@@ -4,7 +4,10 @@
  */
 import type { LocalSpace } from '../../api/store/space/local-space.ts';
 
-/** `name` is that of the space's database. */
+/**
+ * `name` is that of the space's database. The key outlasts the page, and `spacesAmong` (space-names.ts) parses it, so
+ * its form must not change.
+ */
 export const writtenKeyOf = (name: string): string => `hearsay: ${name} (written)`;
 
 export function setWrittenMark(name: string): void {

@@ -4,6 +4,9 @@
  *
  * A report can overtake its data, which must first become durable and reach the mirror. Until then, a follower shows
  * neither `in sync`, `caught up` nor `hasSynced`. The rest of a report, such as a failure, shows at once.
+ *
+ * The *mirror* is a follower's copy of the store, and a *frame* is one numbered commit
+ * (src/browser/follower/mirror.ts). A report is the message `leads` in tabs.ts.
  */
 import { withoutLinks } from '../../api/store/space/local-space.ts';
 import type { Store } from '../../api/store/store.ts';

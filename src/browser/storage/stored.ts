@@ -1,6 +1,9 @@
 /**
  * Reads what a browser keeps of a store or a space, without opening it. That takes nothing from a tab that has it open,
  * and creates no database.
+ *
+ * docs/reference/FORMATS.md describes the database, with its log, segments and blocks. A space is *lost* if its user
+ * may no longer read it (`Tally` in src/api/types/device.ts).
  */
 import { refusedCountIn, withheldCountIn } from '../../api/store/destroying.ts';
 import { withheldIn } from '../../api/store/space/withheld-items.ts';
@@ -22,6 +25,7 @@ const LEADER_MS = 1_000;
 /** In the place of a tab's name, for what is not a tab. */
 export const NO_TAB = '-';
 
+/** The name of the database with agreement's saved views. src/browser/store/agreement.ts repeats it. */
 export const viewsOf = (name: string): string => `hearsay agreed: ${name}`;
 
 /** Returns the spaces of the store `name` that have a database, whichever user and release made it. */

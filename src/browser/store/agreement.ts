@@ -1,6 +1,10 @@
 /**
  * Agreement in a page, loaded on first use. Each tab has its own gateway. They share the saved view, in an IndexedDB
  * database beside the store's, because tabs load that one into memory.
+ *
+ * A *gateway* carries a leaf's agreement calls to a member (src/runtime/coordination/leaf/gateway.ts). The app calls
+ * the *stand-ins* of stand-ins.ts. The names of the database and its object store are a stored format. `viewsOf`
+ * (src/browser/storage/stored.ts) and `spacesAmong` (space-names.ts) repeat the database's name.
  */
 import { Reader } from '../../../crdts/encoding/bytes.ts';
 import { LeafGateway } from '../../runtime/coordination/leaf/gateway.ts';

@@ -1,6 +1,9 @@
 /**
  * Routes a tab's calls to the store, whichever tab has it open (store-location.ts). A call that is in progress when the
  * store moves continues at the new location.
+ *
+ * The method names that are passed to `onLeader` or `ask` and the order of their values are sent to the leader tab
+ * (leading.ts). It may be of another release, so they must not change.
  */
 import type { HearsayError } from '../../../crdts/errors/error.ts';
 import type { SyncedOptions } from '../../api/store/space/calls.ts';

@@ -1,5 +1,8 @@
 /**
  * The agreement feature in a page. Its code loads on first use (agreement.ts), so invalid arguments reject instead of throwing.
+ *
+ * The app gets its handles before that code is there. So each is a *stand-in*: a proxy whose methods load the code, and
+ * then make the same call on a real handle.
  */
 import type { AgreementFeature } from '../../api/store/features/feature.ts';
 import { LEAF_AGREEMENT_OPERATOR } from '../../api/store/features/refusing.ts';

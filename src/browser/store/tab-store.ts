@@ -1,4 +1,9 @@
-/** The backend of a store that all tabs share. It forwards calls to the tab that has the store (tab-coordinator.ts). */
+/**
+ * The backend of a store that all tabs share. It forwards calls to the tab that has the store (tab-coordinator.ts).
+ *
+ * The method names that are passed to `onLeader` and `ask` are sent to other tabs, and must not change
+ * (leader-calls.ts).
+ */
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { DestroyOptions } from '../../api/store/destroying.ts';
 import type { StoreBackend, StoreFeatures } from '../../api/store/store.ts';

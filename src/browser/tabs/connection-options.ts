@@ -3,7 +3,8 @@
  * leader connects, and any tab may become the leader, so each tab keeps the whole set. The last value passed wins.
  *
  * They are kept and sent as JSON, which omits the options that no tab has passed. A token function is `renews: true`,
- * and its latest result is `token`.
+ * and its latest result is `token`. Tabs of different releases exchange this JSON (`given` in tabs.ts), so the names of
+ * its fields must not change.
  */
 export class ConnectionOptions {
   /** Two sets are the same if their texts are equal. */

@@ -8,6 +8,10 @@
  *
  * Known limit: a frozen tab of 0.2.0 or earlier is not found, nor a former leader that hangs for over an hour. The leader
  * makes such a tab fail after the conversion (leading.ts).
+ *
+ * *Blocks* are the compressed format to which a large store converts its database (docs/reference/FORMATS.md). Tabs of
+ * different releases must find each other, so the names of the locks, the channel and its messages' fields must not
+ * change.
  */
 import { soon } from '../../platform/system/timers.ts';
 
