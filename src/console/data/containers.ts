@@ -1,4 +1,8 @@
-/** Views of the types that hold many records: sets, lists, maps and documents. */
+/**
+ * Views of the types that hold many records: sets, lists, maps and documents.
+ *
+ * Lists and documents are stored as maps with reserved field names (crdts/handles/map-kinds.ts).
+ */
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { ITEM } from '../../../crdts/lists/list-fields.ts';

@@ -23,7 +23,10 @@ type ScalarProps = ViewProps & { readonly record: Stored };
 export const versionsOf = (record: Stored): string[] =>
   record?.dots.filter(({ outcome }) => outcome === 'wins' || outcome === 'loses').map(({ dot }) => dot) ?? [];
 
-/** False if the node has listed only the first versions. */
+/**
+ * False if the node may have omitted concurrent versions. It sets `dotCount` if it has cut the list of dots. Tombstones
+ * (`remembered`) come last, so a list that ends with one still has all versions.
+ */
 const hasAllVersions = (record: Stored): boolean =>
   record?.dotCount === undefined || record.dots.at(-1)?.outcome === 'remembered';
 

@@ -1,4 +1,8 @@
-/** The view of a stock: what is left, who holds it, and the buttons that change it. */
+/**
+ * The view of a stock: what is left, who holds it, and the buttons that change it.
+ *
+ * A *holder* here is a shareholder. To *reclaim* is to take over the shares of one that is lost.
+ */
 import type { VNode } from 'preact';
 import { useRef, useState } from 'preact/hooks';
 import type { RemotePlace, RemoteSpace, StockAccount, StockReport, StockShare } from '../../api/client/index.ts';

@@ -15,7 +15,8 @@ export function addressesOf(
 ): string[] {
   const self = members.find(({ isSelf }) => isSelf);
   const sharedUrl = appServers?.find(({ node, mdns }) => node === self?.node && mdns !== null)?.url;
-  // Any other address would tie the device to this machine.
+  // The shared name (mDNS) can pass to another member that serves the app. Any other address would tie the device to
+  // this machine.
   if (hasApp && sharedUrl) return [sharedUrl];
   const announced = (self?.addresses ?? []).map((address) => new URL(address));
   const urls = hasApp ? announced : [api, ...announced];

@@ -1,4 +1,9 @@
-/** What a cell shows for its value. */
+/**
+ * What a cell shows for its value.
+ *
+ * rows.ts defines rows, columns and cells. A `DescribedField` is a field of the app's published schema
+ * (src/core/schema/described-field.ts).
+ */
 import type { ComponentChildren, VNode } from 'preact';
 import type { Value } from '../../../api/client/index.ts';
 import { fromAnswer } from '../../../api/http/json.ts';

@@ -40,6 +40,7 @@ export interface Row {
   readonly isTruncated?: boolean;
 }
 
+/** These five are the stored names of a row's internal fields. They must match crdts/rows/row-layout.ts. */
 export const ID: Column = { field: 'id', type: 'register' };
 export const EDITED: Column = { field: '~edited', type: 'flag' };
 const ORDER: Column = { field: '~order', type: 'register' };

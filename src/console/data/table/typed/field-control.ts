@@ -1,4 +1,9 @@
-/** The form control of a described field, with its hint or its error below it. */
+/**
+ * The form control of a described field, with its hint or its error below it.
+ *
+ * A field or row is *described* if the app's published schema has its collection. src/core/schema/description.ts
+ * defines the properties of a description. A *draft* is the kind of control and its text (field-drafts.ts).
+ */
 import type { VNode } from 'preact';
 import { useId } from 'preact/hooks';
 import type { DescribedCollection } from '../../../../core/schema/catalog.ts';

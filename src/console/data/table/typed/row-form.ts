@@ -1,4 +1,10 @@
-/** The two forms of a described row: a dialog with all fields, and the editor of one cell. A failed save keeps what was typed. */
+/**
+ * The two forms of a described row: a dialog with all fields, and the editor of one cell. A failed save keeps what was
+ * typed.
+ *
+ * A row is *described* if the app's published schema has its collection (src/core/schema/description.ts).
+ * field-drafts.ts converts the typed text, and save-row.ts writes it.
+ */
 import type { VNode } from 'preact';
 import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { isId } from '../../../../../crdts/rows/row-layout.ts';

@@ -1,4 +1,8 @@
-/** An open row of a described collection: its fields as the app names them, above the stored map. */
+/**
+ * An open row of a described collection: its fields as the app names them, above the stored map.
+ *
+ * A collection is *described* if it is in the app's published schema (src/core/schema/description.ts).
+ */
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { isId } from '../../../../../crdts/rows/row-layout.ts';
