@@ -1,4 +1,9 @@
-/** Works out from the members' reports what an `init` or a recovery proposes, and who leads it. It changes nothing. */
+/**
+ * Works out from the members' reports what an `init` or a recovery proposes, and who leads it. It changes nothing.
+ *
+ * terms.ts defines bootstraps, epochs, stamps and heads. The section "Bootstrap and recovery" of
+ * docs/internals/AGREEMENT.md has the rules.
+ */
 import type { Proposal } from './election.ts';
 import { Bootstraps, supersededIds } from './bootstraps.ts';
 import type { Recovery, Report } from './messages.ts';

@@ -6,6 +6,9 @@
  *         └───────────────── the election failed ──┘
  *
  * The survey only finds the members' voter ids and a likely candidate. Safety rests on the election that follows.
+ *
+ * bootstrap-plan.ts decides what is proposed. terms.ts and docs/internals/AGREEMENT.md define the terms. A *timeout* is
+ * `Member.timeoutMs`.
  */
 import { hex } from '../protocol/terms.ts';
 import type { Calls, Pending } from './calls.ts';

@@ -3,6 +3,9 @@
  *
  * Normally there is one. Two mean that separate groups of members each ran `init` or `recover`. Their tables cannot be
  * merged, so the member refuses requests until a recovery supersedes both.
+ *
+ * A *bootstrap* is one `init` or recovery (terms.ts). The two limits below also bound lists in messages and stored
+ * records (messages.ts), so members of earlier releases would refuse longer ones.
  */
 import type { Bootstrap } from './terms.ts';
 

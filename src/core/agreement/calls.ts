@@ -4,6 +4,9 @@
  *
  * A call is forwarded once and never resent. So `unavailable` from any member on its way is true, and a call whose link
  * closes is `lost`.
+ *
+ * A *lane* is the message stream to one peer (lane.ts). A *relay* is a member through which this one reaches the leader
+ * (router.ts). A *timeout* is `Member.timeoutMs`. docs/internals/AGREEMENT.md says how callers retry.
  */
 import type { Answer } from '../protocol/agreement.ts';
 import type { Ticket } from './contract.ts';

@@ -6,6 +6,9 @@
  *
  * `takeEffects` begins the next step, so all requests that were submitted before it share that step.
  * The machine holds back every message that must wait for the disk, so effects may be carried out immediately.
+ *
+ * A *step* is one change of the table that the leader proposes and a quorum stores. docs/internals/AGREEMENT.md defines
+ * the other terms.
  */
 import type { AgreedRow, AgreementRequest, Answer, RowChange, RowKind, RowRange } from '../protocol/agreement.ts';
 import type { LinkId, Now } from '../protocol/terms.ts';
@@ -150,7 +153,7 @@ export interface AgreementMachine {
   /** For each connected member, its wall time minus this member's monotonic time. Call it before each `tick`. */
   setPeerClocks(offsetsMs: readonly number[]): void;
   tick(now: Now): void;
-  /** Infinity while agreement is off. */
+  /** Infinity while agreement is off and no command is open. */
   nextTickMs(): number;
   takeEffects(now: Now): AgreementEffect[];
   /** The revision of the view. 0 while agreement is off. */

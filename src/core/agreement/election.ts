@@ -6,6 +6,9 @@
  *
  * Polling is Raft's pre-vote (Ongaro's thesis, section 9.6). It changes no state, and a voter that hears a leader
  * ignores it. So a member that returns from a partition cannot depose a healthy leader.
+ *
+ * terms.ts defines ballots, stamps, heads and bootstraps, and quorum.ts what a quorum is. docs/internals/AGREEMENT.md
+ * lists the messages. The arguments of `randomMs` and `isResponsive` count timeouts (member.ts).
  */
 import type { Member, Peer } from './member.ts';
 import type { Message, MessageOf } from './messages.ts';

@@ -10,6 +10,8 @@
  *   - The earliest plausible wall time has reached the annotated time (wall-clocks.ts).
  *
  * Whatever the wall clocks say, it ends one full delay after the election at the latest.
+ *
+ * A *delay* is the time for which a job waits before it is ready. leader.ts describes steps.
  */
 import type { JobRow, RowChange } from '../protocol/agreement.ts';
 import { dueWallMsOf, SHORT_DELAY_MS } from './job-annotations.ts';

@@ -5,6 +5,9 @@
  *
  * The leader executes a step on its own voter's table, and sends it while its own copy is being synced. Its own vote
  * counts once that copy is durable. If it resigns, its table is like that of any voter that accepted an undecided step.
+ *
+ * terms.ts defines ballots, stamps, heads and sets of voters. docs/internals/AGREEMENT.md describes the protocol, and
+ * docs/internals/RULES.md the marked rules.
  */
 import type { AgreementRequest, Answer, RowChange } from '../protocol/agreement.ts';
 import type { Pending } from './calls.ts';

@@ -1,4 +1,8 @@
-/** What the parts of a member's agreement machine share: its voter, its view, its peers, the time, and its output. */
+/**
+ * What the parts of a member's agreement machine share: its voter, its view, its peers, the time, and its output.
+ *
+ * docs/internals/AGREEMENT.md defines the terms.
+ */
 import type { LinkId } from '../protocol/terms.ts';
 import type { AgreementEffect, MachineOptions } from './contract.ts';
 import { Bootstraps } from './bootstraps.ts';
@@ -30,7 +34,7 @@ type LogLevel = Extract<AgreementEffect, { type: 'log' }>['level'];
 
 export class Member {
   readonly options: MachineOptions;
-  /** The shortest election timeout. Every other interval is a multiple of it. */
+  /** The shortest election timeout. Intervals that are given "in timeouts" are multiples or fractions of it. */
   readonly timeoutMs: number;
   readonly voter: Voter;
   readonly bootstraps = new Bootstraps();
@@ -58,7 +62,10 @@ export class Member {
     return this.bootstraps.known.length > 0 || this.voter.head !== null;
   }
 
-  /** A table drops its bootstrap set only after the bootstrap was decided. */
+  /**
+   * Learns the bootstrap of the voter's table if it is certainly decided. A table drops its bootstrap set
+   * (`VoterSet.isBootstrap`) only after that.
+   */
   learnFromTable(): void {
     const { head } = this.voter;
     if (head !== null && !head.sets[0]!.isBootstrap) this.bootstraps.learn(head.bootstrap);

@@ -2,7 +2,8 @@
  * The messages between members, and their encoding. docs/internals/AGREEMENT.md says when each is sent.
  *
  * The order of the keys in each `struct` and `union` below is the wire format (wire.ts). Never reorder them, and add a new
- * message at the end of its union.
+ * message at the end of its union. `ballot`, `head`, `steps` and `bootstraps` also encode what voter.ts and view.ts
+ * store, so they are a stored format too.
  */
 import { refuseUnless } from '../../../crdts/encoding/bytes.ts';
 import * as rows from '../protocol/agreement-codec.ts';

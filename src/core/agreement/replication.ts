@@ -4,6 +4,9 @@
  * Each has at most one `accept` unanswered. The next one carries all the steps that it has missed meanwhile, or the whole
  * table. So a slow voter costs the leader no memory, and catches up with one fsync. Links do not lose messages, so
  * nothing is sent twice.
+ *
+ * A *replica* here is one of those peers, not a copy of a space. terms.ts defines stamps and voter names, and
+ * docs/internals/AGREEMENT.md steps and messages.
  */
 import type { Member, Peer } from './member.ts';
 import { message } from './messages.ts';

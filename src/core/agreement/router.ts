@@ -3,6 +3,8 @@
  *
  * A member uses its own link to the leader if it hears the leader there. Otherwise it goes through one member that does,
  * the relay. A wrong route costs only time: a deposed leader cannot decide anything.
+ *
+ * terms.ts defines ballots and bootstraps. `State` in messages.ts is what the members tell each other.
  */
 import type { Member, Peer } from './member.ts';
 import type { State } from './messages.ts';

@@ -1,4 +1,8 @@
-/** Describes agreement as one member sees it. */
+/**
+ * Describes agreement as one member sees it.
+ *
+ * contract.ts explains the states, and terms.ts heads, sets of voters, ids and runs.
+ */
 import type { AgreementStatus, VoterStatus } from './contract.ts';
 import type { Member } from './member.ts';
 import type { State } from './messages.ts';

@@ -1,4 +1,9 @@
-/** What each operation does to its row. These functions change nothing: the table stores their results. */
+/**
+ * What each operation does to its row. These functions change nothing: the table stores their results.
+ *
+ * src/core/protocol/agreement.ts defines the operations and the fields of a row. The `owner` of an unclaimed job has an
+ * annotation instead (job-annotations.ts).
+ */
 import { CLAIM_EXPIRED } from '../protocol/agreement.ts';
 import type { AgreedRow, JobRow, LeaseRow, Operation, RowId } from '../protocol/agreement.ts';
 import { dueAnnotation, expiredAnnotation, expiredTokenOf } from './job-annotations.ts';

@@ -5,7 +5,10 @@ import { isInSpace, nameIn, spaceOf } from '../protocol/agreement-names.ts';
 import type { AgreedRow, JobRow, RowChange, RowId, RowRange } from '../protocol/agreement.ts';
 import { SortedList } from './sorted-list.ts';
 
-/** What a row costs besides its texts and value. It is more than the rest of its encoding. */
+/**
+ * What a row costs besides its texts and value. It is more than the rest of its encoding. Each member checks the
+ * leader's steps against the table's limit by its own count, so all releases must count alike.
+ */
 const ROW_BYTES = 64;
 
 /** A unique string that sorts by kind, name and job id. Job ids contain no NUL. */

@@ -6,6 +6,9 @@
  *     copy:    for (const part of splitChanges(table.whole(), bytesMax)) empty.apply(part)
  *
  * Rows are immutable, so answers, changes and views can share them.
+ *
+ * An *outcome* is the result of a write, remembered under its request's id so that a retry is not executed again. The
+ * *floor* is the revision of the newest outcome that was forgotten. See "Retries" in docs/internals/AGREEMENT.md.
  */
 import { changeOf } from '../protocol/agreement-codec.ts';
 import { isInSpace, spaceOf } from '../protocol/agreement-names.ts';
@@ -28,6 +31,7 @@ import type { Write } from './table-operations.ts';
 import { roomFor, roomForSpaces } from './table-room.ts';
 import { bytesOf, changeBytesOf, compareTexts, keyOf, Rows } from './table-rows.ts';
 
+/** A voter refuses a step that exceeds its own limit (`canHold`), so all releases must have the same one. */
 export const OUTCOMES_MAX = 10_000;
 
 /** Upper bounds of encoded sizes: of one outcome, and of `TableChanges` without rows and outcomes. */

@@ -47,7 +47,10 @@ export interface Head {
   readonly trustDisks: boolean;
 }
 
-/** An epoch's revisions start at its number times this. */
+/**
+ * An epoch's revisions start at its number times this. Stored versions and issued fencing tokens depend on it, so it
+ * must not change.
+ */
 export const EPOCH_REVISIONS = 2 ** 40;
 /** Keeps revisions below 2^52, which is the limit of the integer encoding. */
 export const EPOCH_MAX = 4000;

@@ -2,6 +2,9 @@
  * Passes decided steps from member to member. Each follows one other: the leader, its relay, or, while there is no
  * leader, any member whose view is newer. A follower whose lane is congested is sent nothing, and later gets all that
  * it has missed in one message.
+ *
+ * view.ts has the view itself, and router.ts defines the *relay*. A *lane* is the message stream to one peer (lane.ts).
+ * docs/internals/AGREEMENT.md defines the other terms.
  */
 import { refuseUnless } from '../../../crdts/encoding/bytes.ts';
 import { TABLE_BYTES_MAX } from '../protocol/agreement.ts';

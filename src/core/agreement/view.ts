@@ -1,4 +1,9 @@
-/** A member's copy of the rows as of a decided step, and the recent changes with which it brings others up to date. */
+/**
+ * A member's copy of the rows as of a decided step, and the recent changes with which it brings others up to date.
+ *
+ * A *move* is one advance of the view, by one step or several. terms.ts defines heads and bootstraps, and
+ * docs/internals/AGREEMENT.md steps.
+ */
 import { assert } from '../../../crdts/errors/assert.ts';
 import { changeOf } from '../protocol/agreement-codec.ts';
 import { isInSpace } from '../protocol/agreement-names.ts';
@@ -10,7 +15,10 @@ import { changeBytesOf, changesBetween, latestOf, Rows } from './table-rows.ts';
 import type { Bootstrap, Head } from './terms.ts';
 import { decode, encode, struct } from './wire.ts';
 
-/** The saved head includes the known bootstraps, so that a conflict outlasts a restart. */
+/**
+ * The saved head includes the known bootstraps, so that a conflict outlasts a restart. It is a stored format, in which
+ * the order of the fields counts (wire.ts).
+ */
 const savedHead = struct<{ readonly head: Head; readonly bootstraps: readonly Bootstrap[] }>({
   head: messages.head,
   bootstraps: messages.bootstraps,

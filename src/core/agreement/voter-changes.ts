@@ -1,6 +1,10 @@
 /**
  * Chooses the leader's next set of voters: the one an operator asked for, or the same voters with their new runs named.
  * It also finds clones, which are two processes that run with one voter id.
+ *
+ * A head *names* each voter's id and run (terms.ts). A restarted voter keeps its id, but its new run is *unnamed* until
+ * the voters change, and quorum.ts says why that matters. See "Changing voters" in docs/internals/AGREEMENT.md. A
+ * *timeout* is `Member.timeoutMs`.
  */
 import type { Pending } from './calls.ts';
 import type { Member } from './member.ts';

@@ -6,6 +6,9 @@
  * one is a copy of the whole state and replaces them.
  *
  * Every member has a voter, but it writes nothing until its first promise. Whether its vote counts depends on the table.
+ *
+ * A *promise* is the ballot below which it accepts nothing. terms.ts defines ballots, stamps and heads, and
+ * docs/internals/AGREEMENT.md steps.
  */
 import { assert } from '../../../crdts/errors/assert.ts';
 import { refuseUnless } from '../../../crdts/encoding/bytes.ts';
@@ -28,6 +31,9 @@ type VoterRecord =
   | { readonly type: 'promise'; readonly ballot: Ballot }
   | { readonly type: 'steps'; readonly head: Head; readonly steps: readonly Uint8Array[] };
 
+/**
+ * This is the stored format of the voting state. The order of the cases and of their fields must not change (wire.ts).
+ */
 const record = union<VoterRecord>({
   start: { id },
   promise: { ballot: messages.ballot },

@@ -3,6 +3,9 @@
  *
  * A job wakes one waiter, the one that has waited longest. That caller may be gone or slow. So a job that stays ready
  * from one heartbeat to the next wakes all waiters of its queue.
+ *
+ * To *wake* a call is to end its wait, after which the caller tries its request again. `Table.isWaitOver` (table.ts)
+ * decides when that is worthwhile.
  */
 import type { RowChange } from '../protocol/agreement.ts';
 import type { Pending } from './calls.ts';

@@ -1,4 +1,9 @@
-/** Small codecs from which the agreement messages and stored records are built. Reading throws `Malformed`. */
+/**
+ * Small codecs from which the agreement messages and stored records are built. Reading throws `Malformed`.
+ *
+ * Other releases read these bytes, so no encoding here may change. Names are not encoded, only positions. `integer`
+ * writes the distance from its `min`, so that bound is a part of the format too.
+ */
 import { decodeUtf8, encodeUtf8, malformed, Reader, refuseUnless, Writer } from '../../../crdts/encoding/bytes.ts';
 
 export interface Codec<T> {
