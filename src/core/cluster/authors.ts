@@ -10,6 +10,9 @@
  *
  * ⚑ author-sole: a dot has a user only if all its spans name that user, and the node that owns the actor. A span is
  * never shortened, because another member may be accepting dots under it.
+ *
+ * A span is *open* if it ends at ∞ (`NUMBERS_END`). Notes are stored and replicated, so their paths and the layout of
+ * `Span` must not change.
  */
 import { fromByteString } from '../../../crdts/encoding/bytes.ts';
 import { Clock } from '../../../crdts/causality/clock.ts';
