@@ -6,8 +6,8 @@
  *
  *     Wn<node id>   [the name]
  *
- * Only a leaf with a node record gets one, so there are no more of these than of those. A name decides nothing, and
- * need not be unique.
+ * Only a leaf that has a node record (node-record.ts) gets a name, so the node records bound the number of names. A
+ * name is only displayed, and need not be unique.
  */
 import type { Edit, Engine } from '../../../crdts/engine/engine.ts';
 import { type Path, SYSTEM } from '../../../crdts/encoding/path.ts';

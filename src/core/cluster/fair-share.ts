@@ -19,7 +19,10 @@ export const OWNER_USER = 'owner';
 /** The node's own program, where it counts apart from local clients because its claims are never revoked. */
 export const PROGRAM_USER = 'program';
 
-/** The name under which a token counts. A user can get any number of tokens, so they all count as one. */
+/**
+ * The name under which a token counts. A user can get any number of tokens, so they all count as one. The text must not
+ * change: notices store it (notices.ts), and notes of deletes store its digest (restores.ts).
+ */
 export function userOf(token: { readonly id: string; readonly user?: string | undefined } | null | undefined): string {
   if (!token) return OWNER_USER;
   return token.user === undefined ? `token ${token.id}` : `user ${token.user}`;

@@ -25,9 +25,9 @@
  *
  * Any other input closes the link with `NotPermitted`.
  *
- * A leaf receives the records under its prefixes, the node records of members, the records of members' removals, and
- * its own node record. It receives nothing about other leaves, because there can be very many: every visit to a web
- * page can create one.
+ * A leaf receives the records under its prefixes, the node records of members, the records of members' removals, its
+ * own node record, and the notices of its refused writes (src/core/cluster/notices.ts). It receives nothing about other
+ * leaves, because there can be very many: every visit to a web page can create one.
  *
  * In a cluster without a key, a leaf has no token and gets the widest grant.
  *

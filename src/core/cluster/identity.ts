@@ -14,6 +14,9 @@
  * A node is *returning* if it comes back after leaving, or under a new id after being removed. The cluster dropped
  * tombstones without waiting for it, so it may have missed deletes. It must therefore catch up with a current member
  * before it sends anything.
+ *
+ * A node *founds* a cluster when it gives a new cluster its id, and is then its *founder* (the bootstrap node).
+ * lineage.ts explains *seeds*, and how nodes *lead* and *follow* into another cluster.
  */
 import { type Role, hex, unhex } from '../protocol/terms.ts';
 import { Reader, Writer } from '../../../crdts/encoding/bytes.ts';
@@ -60,7 +63,10 @@ export const IDENTITY_KEY = 'midentity';
 /** In a member's copy of a space: the name of that space. */
 export const COPY_NAME_KEY = 'mname';
 
-/** In the store of a leaf that holds a named space: its name, empty if lost. The letter raises the format, so older builds refuse the store. */
+/**
+ * In the store of a leaf that holds a named space: its name, empty if lost. A key that starts with `P` raises the
+ * store's format, so older builds refuse the store.
+ */
 export const LEAF_SPACE_KEY = 'Pb';
 /** Present until a leaf's copy of a named space has first caught up with a member. */
 export const UNSYNCED_KEY = 'h\0\0i';
@@ -577,6 +583,10 @@ function isAhead(one: ClusterClaim, other: ClusterClaim): boolean {
   return one.generation > 0 && (one.cluster ?? '') < (other.cluster ?? '');
 }
 
+/**
+ * The stored value of `IDENTITY_KEY`: the node id, the cluster id, the held prefixes, the role, `#isRejoining`,
+ * `#isReportedRemoved`, the disowned actors and the chosen name. Other releases read it by position, so only append.
+ */
 type SavedValue = [string, string | null, string[] | null, Role, boolean?, boolean?, Uint8Array?, string?];
 
 const readIdentity = (saved: Uint8Array): SavedValue => decodeValue(saved) as SavedValue;

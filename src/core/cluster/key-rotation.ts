@@ -14,6 +14,9 @@
  * may use until the next step.
  *
  * The steps are those of Consul's keyring (install, use, remove). The order of the keys is ours.
+ *
+ * Members send `Ring` and `Step` to each other as JSON (src/runtime/keys/key-messages.ts), so their field names and the
+ * types of steps are part of the protocol.
  */
 
 /** Each key costs a few hashes in every failed handshake. A rotation needs two, and one more per concurrent start. */
@@ -57,7 +60,8 @@ export function applyStep(ring: Ring, { type, key }: Step): Ring {
     if ((held !== undefined && held.rank >= key.rank) || compare(key, current) <= 0) return ring;
     const keys = [...ring.keys.filter((each) => each !== held), key].toSorted(compare);
     if (keys.length <= RING_KEYS_MAX) return { ...ring, keys };
-    // The newest key must fit, or the rotation could never finish. The first one has the devices' tokens.
+    // The newest key must fit, or the rotation could never finish. The lowest key stays too, because the devices'
+    // tokens were made with it.
     const spare = keys.find((each, at) => at > 0 && each !== current);
     return spare === key ? ring : { ...ring, keys: keys.filter((each) => each !== spare) };
   }

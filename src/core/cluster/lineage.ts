@@ -1,7 +1,7 @@
 /**
  * How a node without a cluster key came into its cluster. This decides when it may move to another one, so that the
- * order in which new nodes start does not matter. A member's *seeds* are the addresses that it was told to join while it
- * was new.
+ * order in which new nodes start does not matter. A member's *seeds* are the addresses that it was told to join while
+ * it was new. A node *founds* a cluster by giving it its own id, and is then its *founder* (the bootstrap node).
  *
  *     c joins b, b joins a, and a is off     b founds a cluster, so that b and c can work
  *     a starts, and d joins it               a founds a second cluster

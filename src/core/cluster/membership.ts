@@ -28,7 +28,7 @@ import type { Role } from '../protocol/terms.ts';
  */
 export const MEMBERS_MAX = 256;
 
-/** In ascending order of rank. */
+/** In ascending order of rank. Node records store a status as its index here (node-record.ts), so keep the order. */
 export const MEMBER_STATUSES = ['joining', 'up', 'leaving', 'left', 'removed'] as const;
 
 export type MemberStatus = (typeof MEMBER_STATUSES)[number];

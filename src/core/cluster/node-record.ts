@@ -2,7 +2,8 @@
  * The format of a *node record*: a node's entry in the membership table, and the list of its runs. identity.ts explains
  * their purpose, and node-table.ts finds them.
  *
- * A record can come from any peer, so a malformed one is ignored and never thrown.
+ * The value is a list that all releases read by position (`readRecord`), so items may only be appended. A record can
+ * come from any peer, so a malformed one is ignored and causes no error.
  */
 import { Reader, Writer } from '../../../crdts/encoding/bytes.ts';
 import type { Actor } from '../../../crdts/causality/dot.ts';
@@ -40,7 +41,10 @@ export interface NodeRecord {
 /** The most seeds per node. Further join addresses are dialled too, but cannot move a cluster. */
 export const SEEDS_MAX = 64;
 
-/** The path prefixes of node records and removal records. The node id follows the prefix. */
+/**
+ * The path prefixes of node records and removal records. The node id follows the prefix. Callers rely on both having
+ * the same length.
+ */
 export const NODES: Path = `${SYSTEM}n`;
 export const REMOVALS: Path = `${SYSTEM}x`;
 

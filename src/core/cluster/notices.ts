@@ -7,6 +7,9 @@
  *
  * An id is `<timestamp>-<actor>-<n>` of a refused event, in hexadecimal digits of fixed width. The events of a batch
  * share the first two.
+ *
+ * Members and leaves of different releases store and read these formats: the paths, the field names of `StoredNotice`,
+ * and the order of the items that `encodeBatch` and its helpers write.
  */
 import { Reader, Writer } from '../../../crdts/encoding/bytes.ts';
 import { Clock } from '../../../crdts/causality/clock.ts';

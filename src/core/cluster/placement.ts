@@ -23,7 +23,8 @@
  * owned. A member that owns nothing has no effect.
  *
  * A shard here is a slot of spaces. src/core/spaces/owners.ts knows the members' weights and zones, and
- * src/core/spaces/hand-over.ts moves the data.
+ * src/core/spaces/hand-over.ts moves the data. All releases must compute the same results from `shardOf` and
+ * `ownersOf`, so the hashed texts and the scores must not change.
  *
  * Sources: Thaler, Ravishankar, *Using name-based mappings to increase hit rates* (1998); Schindelhauer, Schomaker,
  * *Weighted distributed hash tables* (2005), the logarithmic method.

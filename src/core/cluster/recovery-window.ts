@@ -75,7 +75,7 @@ function windowOf({ body }: Entry): RecoveryWindow | null {
 const isTextList = (value: unknown): value is string[] =>
   Array.isArray(value) && value.every((item) => typeof item === 'string');
 
-/** Decodes the list in a record under `RECOVERY`. Anything else has no items. */
+/** Decodes the list that is the value of a system record. Any other value, or a malformed one, has no items. */
 export function itemsOf(body: Uint8Array): readonly unknown[] {
   try {
     const value = decodeValue(body);

@@ -3,7 +3,8 @@
  * keys or some key prefixes. An `admin` token covers every space, and other listed tokens cover none. For a space that a
  * user's token does not cover, a member asks the app (src/runtime/spaces/rights/).
  *
- * The rights inside a space are an ordinary grant, so a space's replica enforces them as the default space's does.
+ * The rights inside a space are an ordinary *grant* (grants.ts), so a space's replica enforces them as the default
+ * space's does. A *listed* token is one in the cluster's list of tokens (tokens.ts), which has no user tokens.
  */
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { SpaceAccess } from '../protocol/space-preamble.ts';

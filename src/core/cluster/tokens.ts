@@ -21,6 +21,10 @@ import { REVOCATION_MS, REVOKED } from './revocations.ts';
 import { addTokenKeys, hasTokenEnded, lacksKeyOf, TOKEN_KEYS } from './token-keys.ts';
 
 export { REVOKED };
+/**
+ * Followed by the token's id. The value is a list that other releases read by position, so only append to it. The
+ * records of token-keys.ts share this prefix, and sort after all ids.
+ */
 export const CREATED_TOKENS: Path = `${SYSTEM}T`;
 
 /** The maximum number of listed tokens. Each is a record of at least a hundred bytes on every member. */

@@ -1,8 +1,9 @@
 /**
  * The system records of a served web app. They replicate to all members.
  *
- * Each member that serves an app has one record with its report. A report counts only if the member's latest run wrote
- * it. A member that restarts without the app, or with an earlier release, therefore need not delete it.
+ * Each member that serves an app has one record with its *report*: JSON with the app's URL, its certificate and so on
+ * (src/api/store/app-server.ts). A report counts only if the member's latest run wrote it. A member that restarts
+ * without the app, or with an earlier release, therefore need not delete it.
  *
  * A used invitation has a record until a day after the invitation expires, so that no other member accepts it.
  */
