@@ -1,4 +1,9 @@
-/** What a change feed delivers. This file has only types, so that the client's declarations can use them. */
+/**
+ * What a change feed delivers. This file has only types, so that the client's declarations can use them.
+ *
+ * The types are public. Members also send the changes to each other with these field names
+ * (src/runtime/feed/tunnel.ts).
+ */
 import type { TypeName } from '../../../crdts/encoding/path.ts';
 import type { Value } from '../../../crdts/encoding/value.ts';
 import type { DeviceNamed } from '../protocol/terms.ts';

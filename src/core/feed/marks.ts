@@ -8,6 +8,10 @@
  *
  * A *mark* says how far one space has been delivered. An older mark only causes repeats, so a record that is missing or
  * unreadable counts as none. A feed that starts again takes a new *generation*, and the records of the old one are removed.
+ *
+ * These paths, the field names of `Head` and the bytes of `encodeMark` are stored, and other releases read them.
+ * src/core/feed/page.ts explains *listings*, and docs/internals/FEED.md the design. A *session* serves one consumer
+ * (src/runtime/feed/session.ts). A *directory row* summarises a copy of a space (src/core/spaces/directory.ts).
  */
 import { decodeUtf8, encodeUtf8, fromByteString, Reader, toByteString, Writer } from '../../../crdts/encoding/bytes.ts';
 import { Clock } from '../../../crdts/causality/clock.ts';

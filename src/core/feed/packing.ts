@@ -1,6 +1,9 @@
 /**
  * Encodes the messages and positions of feeds. They are values (crdts/encoding/value.ts) without the limits on size and depth,
  * because the whole value of a key is made of many stored ones.
+ *
+ * The format must stay compatible: members of different releases exchange the messages (src/runtime/feed/tunnel.ts),
+ * and consumers keep the positions (src/runtime/feed/position.ts).
  */
 import { Reader, refuseUnless, Writer } from '../../../crdts/encoding/bytes.ts';
 import { readValue, type Value, writeValue } from '../../../crdts/encoding/value.ts';

@@ -7,6 +7,9 @@
  * A *walk* looks up the events after the mark's position in the dot index, and delivers their keys. A *listing*
  * delivers all keys in order. Its position is the clock at its start, so the walk after it finds what changed
  * meanwhile. replica/data/feed.ts does the same for a watch, record by record and in one process.
+ *
+ * A *mark* says how far the space has been delivered (src/core/feed/marks.ts). Members send `Page`, and `PageRequest`
+ * without `recordsMax`, to each other with these field names (src/runtime/feed/tunnel.ts), so do not rename them.
  */
 import { Clock } from '../../../crdts/causality/clock.ts';
 import type { Engine } from '../../../crdts/engine/engine.ts';
