@@ -6,6 +6,8 @@
  * thousand elements, so each function is a generator that yields regularly.
  *
  * As with a store scan, concurrent writes may or may not be visible.
+ *
+ * Such a yield is a *turn*, in which other work can run. A *thing* is the value of one type at a key or a field.
  */
 import type { Engine } from '../../../crdts/engine/engine.ts';
 import { isPresent } from '../../../crdts/handles/handles.ts';

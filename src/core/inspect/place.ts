@@ -55,7 +55,7 @@ function aboutOf(path: Path): string {
   return `${what} ${path.slice(prefix.length).replace(/[^\x21-\x7e]/g, '?')}`.trimEnd();
 }
 
-/** Encodes a path as text. */
+/** Encodes a path as text. The text must sort as the path does, which the public `DifferingRecord.path` promises. */
 export const pathToken = (path: Path): string => hex(fromByteString(path));
 
 /** Throws `InvalidCursor`. */

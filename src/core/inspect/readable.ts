@@ -2,6 +2,8 @@
  * Reads past corruption: yields the readable records and reports the paths of the others. A record also counts as
  * corrupt if its row decodes but its path or a value is invalid. For all-or-nothing reads use validated-rows.ts,
  * which throws at the first corrupt record.
+ *
+ * A *row* here is a stored record, not a row of a collection. A *gap* is a range of paths that cannot be read.
  */
 import { DotIndex } from '../../../crdts/engine/dot-index.ts';
 import { type Engine, isCorruptionError } from '../../../crdts/engine/engine.ts';
@@ -20,7 +22,7 @@ export interface ReadableRange {
   readonly corrupt: (path: Path) => void;
 }
 
-/** Like `engine.rows`, but skips corrupt records. */
+/** Like `engine.records`, but skips corrupt records. */
 export function* readableRows(
   engine: Engine,
   { start, end, reverse, corrupt }: ReadableRange,
@@ -31,7 +33,7 @@ export function* readableRows(
   }
 }
 
-/** Like `engine.rows`, but yields a null row for each corrupt record. */
+/** Like `engine.records`, but yields a null row for each corrupt record. */
 export function* rowsOrGaps(
   engine: Engine,
   start: Path,

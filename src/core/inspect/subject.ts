@@ -23,7 +23,10 @@ import { deviceNameIn } from '../cluster/device-names.ts';
 
 export interface Subject {
   readonly engine: Engine;
-  /** Returns the record's visible entries, hiding those that a sliced removal covers or whose key has expired. */
+  /**
+   * Returns the record's visible entries. It hides those that a large delete has yet to remove, and those whose key has
+   * expired (src/core/replica/data/shown-records.ts).
+   */
   readonly seen: (path: Path, entries: readonly Entry[]) => readonly Entry[];
   /** Returns the deadline of this path's key. */
   readonly deadlineAt: (path: Path) => Deadline | undefined;

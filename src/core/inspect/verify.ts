@@ -18,6 +18,9 @@
  * into another valid value. A single replica cannot tell which record changed, but a repair with a peer can
  * (src/core/repair/record-repair.ts). The other is a record that vanished together with its index entries. Its dots are then
  * in the clock but in no record, which is also true of dots that were overwritten or garbage-collected.
+ *
+ * The letters that select an index, such as `g` and `x`, are those of src/core/sync/key-spaces.ts. A *wide* record has
+ * at least `WIDE_DOTS` dots (crdts/records/records.ts).
  */
 import { corruptionOf } from './corruption.ts';
 import { hex } from '../protocol/terms.ts';

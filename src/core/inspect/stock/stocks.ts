@@ -1,4 +1,8 @@
-/** Lists stocks with their shares, for `inspect().stocks()`. It reads all records under the prefix to find them. */
+/**
+ * Lists stocks with their shares, for `inspect().stocks()`. It reads all records under the prefix to find them.
+ *
+ * A *holder* here is a shareholder. crdts/stocks/stock-path.ts describes a stock's records: its flag and its ledger.
+ */
 import { endOfPrefix, keyRange, type Path } from '../../../../crdts/encoding/path.ts';
 import { Ledger } from '../../../../crdts/stocks/stock-ledger.ts';
 import { isCarrier, placeOfStock, stockPrefix, stockRecordAt } from '../../../../crdts/stocks/stock-path.ts';

@@ -2,7 +2,8 @@
  * Reads the *notes* of the latest takes that had already happened, so that a shortfall can name its orders. The ledger has
  * only sums. src/core/replica/stock/happened-takes.ts writes the notes.
  *
- * A note is a system record, so all holders have it and no leaf does. It decides nothing.
+ * A note is a system record, so all holders of the space have it and no leaf does. It is only displayed. Its path and
+ * its field names, which are `stock` and those of `HappenedTake` without the node's names, are stored.
  */
 import { fromByteString } from '../../../../crdts/encoding/bytes.ts';
 import { crc32 } from '../../../../crdts/encoding/crc32.ts';
@@ -12,7 +13,10 @@ import { placeOfStock } from '../../../../crdts/stocks/stock-path.ts';
 import { registerValue } from '../../../../crdts/types/register.ts';
 import type { DeviceNamed } from '../../protocol/terms.ts';
 
-/** Inside `MOVE_NOTES` (replica/data/expiry.ts), so that members of earlier releases also remove the expired ones. */
+/**
+ * Inside `MOVE_NOTES` (replica/data/expiry.ts), so that members of earlier releases also remove the expired ones.
+ * Attempt notes have the same prefix (attempt-notes.ts), so a reader must skip values of another form.
+ */
 const NOTES: Path = `${SYSTEM}vo`;
 
 /** A take that was marked as having already happened. */
