@@ -4,6 +4,7 @@ import { HearsayError, overLimit } from '../../../crdts/errors/error.ts';
 import { ATTEMPTS_MAX, NAME_BYTES_MAX, TTL_MS_MAX, TTL_MS_MIN, VALUE_BYTES_MAX } from './agreement.ts';
 import type { Operation, RowKind, RowRange } from './agreement.ts';
 
+/** A kind is sent and stored as its index here (agreement-codec.ts), so only append. */
 export const ROW_KINDS: readonly RowKind[] = ['key', 'lease', 'job'];
 
 /** NUL separates a queue from a job id in stored keys, and UTF-8 cannot hold a lone surrogate. */

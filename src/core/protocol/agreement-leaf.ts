@@ -73,6 +73,7 @@ export const classOf = ({ type }: LeafCall): keyof typeof OPEN_MAX =>
 
 /** `G`. No sync message starts with it, so a leaf recognizes a member that takes the connection for a sync link. */
 const MAGIC = 0x47;
+/** A message's type is sent as its index in one of these two lists, so only append to them. */
 const LEAF_TYPES = ['since', 'submit', 'wait', 'watch', 'cancel', 'received', 'ping', 'enter'] as const;
 const MEMBER_TYPES = ['hello', 'revision', 'answer', 'woken', 'rows', 'failed', 'pong'] as const;
 

@@ -14,6 +14,9 @@
  *
  * Requests travel on a connection of their own, so they never queue ahead of sync messages. file-messages.ts has their
  * encoding. Every request is idempotent.
+ *
+ * Requests and answers are sent as JSON, and descriptions are stored as objects. The field names of `FileRequest`,
+ * `FileAnswer`, `FileOffer` and `FileDescription` are therefore read by other releases, and must not change.
  */
 import { type HearsayError, overLimit } from '../../../crdts/errors/error.ts';
 import type { Level } from './terms.ts';

@@ -1,7 +1,8 @@
 import type { PresenceUpdate, Role } from './terms.ts';
 /**
  * All messages that two replicas exchange, as one closed union. docs/internals/PROTOCOL.md describes them in
- * chronological order.
+ * chronological order. codec.ts sends a type as a number and the fields by position, so their names are not
+ * transmitted. It also says which changes are compatible.
  *
  * The clocks and records inside messages are encoded by crdts/, so they have the same format on the wire, in the change
  * sets of `hearsay/crdts`, and in tests.

@@ -7,6 +7,10 @@
  *
  * A release with a fixed number of copies must not act on a changed number, or on zones. A message that depends on them
  * has `LATER` added to its type, so that such a release ignores it.
+ *
+ * A *lane* is explained in src/runtime/mesh/lanes.ts, a *holder list* and its states in src/core/spaces/holder-list.ts,
+ * and *directory rows* in src/core/spaces/directory.ts. A slot's *sum* is the XOR of its rows' digests. The items of
+ * `TYPES`, `HOLDER_STATES` and `CHANNEL_KINDS` are encoded as their positions, so those lists must keep their order.
  */
 import { decodeUtf8, encodeUtf8, Reader, refuseUnless, Writer } from '../../../crdts/encoding/bytes.ts';
 import { NODE_ID_BYTES } from './messages.ts';
