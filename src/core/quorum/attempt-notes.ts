@@ -19,7 +19,10 @@ import type { Timestamp } from '../../../crdts/causality/timestamp.ts';
 import { decodeValue } from '../../../crdts/types/register.ts';
 import { OPERATIONS } from '../cluster/grants.ts';
 
-/** Inside `MOVE_NOTES` (replica/data/expiry.ts), where no leaf can write. */
+/**
+ * Inside `MOVE_NOTES` (replica/data/expiry.ts), where no leaf can write. The notes of takes have the same prefix
+ * (take-notes.ts). Their values are not bytes, so `attemptIn` returns null for them.
+ */
 export const MEMBER_ATTEMPTS: Path = `${SYSTEM}vo`;
 /** A leaf's ids are its own, so its notes have no effects. No id starts with this byte, which is invalid in UTF-8. */
 export const LEAF_ATTEMPTS: Path = `${OPERATIONS}\xfd`;

@@ -31,6 +31,8 @@
  * asks another (a hedged request: Dean, Barroso, *The Tail at Scale*, 2013). A member that the failure detector
  * suspects, or that has failed repeatedly (breaker.ts), is asked only if there are too few others.
  *
+ * A `batch` is the number of a local batch, and `durable` that of the last durable one (src/core/replica/batches.ts).
+ *
  * Source: DeCandia et al., *Dynamo* (2007), §4.5 (R, W, N) and §5 (read repair).
  */
 import { assert } from '../../../crdts/errors/assert.ts';
@@ -538,7 +540,8 @@ export class Requests {
     }
     if (pending.batch === null && pending.clock !== null && !this.#core.engine.clock.contains(pending.clock)) return;
     pending.batch ??= this.#core.batch();
-    // The answer to a leaf waits for the commit itself.
+    // A read with `done` serves a leaf (leaf-quorums.ts). It can end early, because the answer to the leaf is not sent
+    // before the commit.
     if (durable < pending.batch && !pending.done) return;
     this.#reads.delete(pending.id);
     this.#report(pending, true);
