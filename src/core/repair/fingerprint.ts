@@ -9,6 +9,9 @@
  *
  * Records with a time to live are excluded, because replicas remove expired records at different times. Whether a
  * record has a time to live depends only on its live dots, so a record may enter or leave the sum whenever it changes.
+ *
+ * The fingerprint is stored, and compared with those of peers of other releases. So what `#hashDot` hashes, the layout
+ * of `bytes` and the result of `bucketOf` must not change.
  */
 import { fromByteString, isSameBytes, Writer } from '../../../crdts/encoding/bytes.ts';
 import { EMPTY_RECORD, type Entry, expiryOf, type StoredRecord, without } from '../../../crdts/records/record.ts';

@@ -7,8 +7,8 @@
  * different payloads. The peer's payload is then a *candidate* (candidates.ts). It is correct if using it would remove the error
  * exactly:
  *
- *     owed = running sum − sum over the records          the error in the sum when the corruption was found
- *     hash(theirs) − hash(mine) = owed                   128-bit proof that the peer's value was also written here
+ *     deficit = running sum − sum over the records       the error in the sum when the corruption was found
+ *     hash(theirs) − hash(mine) = deficit                128-bit proof that the peer's value was also written here
  *
  * ⚑ proof: no value is replaced without this proof, so a peer with a corrupt disk changes nothing here. Each candidate
  * is tested alone first, and then all of a peer's candidates together. Records with a time to live are not in the sum,
