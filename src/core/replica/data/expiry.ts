@@ -20,7 +20,10 @@ import type { ExpiryTurns } from './expiry-turns.ts';
 export const FILE_CONTENTS: Path = `${SYSTEM}F`;
 export const FILE_HEADERS: Path = `${SYSTEM}f`;
 
-/** The prefix of what moves and undeletes have noted (src/runtime/moves/plan.ts, history/undelete.ts). */
+/**
+ * The prefix of what moves and undeletes have noted (src/runtime/moves/plan.ts, history/undelete.ts). Many other system
+ * records with a time to live lie under it too, because members of earlier releases already remove expired ones here.
+ */
 export const MOVE_NOTES: Path = `${SYSTEM}v`;
 
 const RECORDS_A_SWEEP = 500;
@@ -66,7 +69,7 @@ export class Expiry {
     return page.map(({ path }) => path);
   }
 
-  /** Whether this node removes the record. Of the system records, it removes only these three kinds. */
+  /** Whether this node removes the record. A system record under any other prefix stays stored after it expires. */
   #isMine(path: Path): boolean {
     if (path.startsWith(OPERATIONS)) return true;
     if (this.#parts.turns === null) return false;

@@ -1,4 +1,8 @@
-/** The items that src/runtime/backup/export.ts writes and import-items.ts reads. */
+/**
+ * The items that src/runtime/backup/export.ts writes and import-items.ts reads.
+ *
+ * Their field names and types are those of export files (docs/reference/FORMATS.md), so they must not change.
+ */
 import type { ParsedPath } from '../../../../crdts/encoding/path.ts';
 import type { Value } from '../../../../crdts/encoding/value.ts';
 import { descriptionIn } from '../../protocol/files.ts';

@@ -4,8 +4,13 @@
  *
  * Every reader of a store uses the pending removals to hide the records that are still to be removed. That applies to a
  * running node, to a tool that inspects a killed node's directory, and to the export of a snapshot. A record under the
- * prefix is still to be removed if it holds a value whose dot is in that clock. A winning *off* is no value: it stays.
- * So does the *on* that it had beaten, if a peer replaces only the *off* with an *on* meanwhile.
+ * prefix is still to be removed if it holds a value whose dot is in that clock.
+ *
+ * A disable-wins flag or a remove-wins set element stores *off* as a live dot (crdts/types/toggle.ts). A winning *off*
+ * is no value, so it stays. So does the *on* that it had beaten, if a peer replaces only the *off* with an *on*
+ * meanwhile.
+ *
+ * The bytes of `encodeRemoval` are in stores and in backups (src/runtime/backup/pieces.ts).
  */
 import { outlivesRemovalOf } from '../../../../crdts/deadlines/deadline-path.ts';
 import type { RemovalId } from '../../protocol/terms.ts';

@@ -26,7 +26,10 @@ import type { Core } from '../../sync/core.ts';
 import type { Link } from '../../sync/link.ts';
 import { decodeClock, encodeClock } from '../../sync/clocks/wire-clock.ts';
 
-/** The ids of other requests count up from 0 and stay below this. */
+/**
+ * The ids of other requests count up from 0 and stay below this. The receiver of a `fetch` recognises a poll by its id
+ * (`polled`), so this number is part of the protocol.
+ */
 const FIRST_REQUEST = 2 ** 48;
 /** Unanswered requests per member. Above it, a leaf's question is ignored, and the leaf repeats it. */
 const OPEN_MAX = 1_000;

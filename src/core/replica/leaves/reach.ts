@@ -7,6 +7,8 @@
  *
  * Members enforce the same rules (leaves.ts) and close the link of a leaf that breaks them. To avoid that, a leaf
  * checks here before it writes or sends.
+ *
+ * holding.ts explains the *held* and the *wanted* prefixes, and the *eviction* of keys that are no longer held.
  */
 import { Clock } from '../../../../crdts/causality/clock.ts';
 import type { Actor } from '../../../../crdts/causality/dot.ts';

@@ -1,5 +1,6 @@
 /**
- * Keeps new members from founding several clusters when they start together without a cluster key.
+ * Keeps new members from founding several clusters when they start together without a cluster key. To *found* a
+ * cluster is to bootstrap it: the member gives the cluster its own id.
  *
  * ⚑ one-bootstrap: a member that has no cluster and is about to join one *holds* each connection that it accepts. It says hello once
  * it has a cluster, so the id travels back along the `join` addresses from the one member that joins nobody. A hello that names a

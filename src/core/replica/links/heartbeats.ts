@@ -98,7 +98,7 @@ export class Heartbeats {
     link.heartbeat.sent(isResting, delayMs, link.lastReceivedMs, monoMs);
     link.beat(wallMs, link.info?.role === 'member' ? this.#parts.suspects() : [], isResting ? restMs : 0);
     this.#parts.quietLinks?.beatSent(link, now);
-    // Causal context is pruned only when the clock grows.
+    // A resting leaf with causal context asks too, because that context is pruned only when its clock grows.
     if (role === 'leaf' && (this.#parts.isWaiting() || (isResting && engine.hasCausalContext))) this.askForClock(link);
   }
 

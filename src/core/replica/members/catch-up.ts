@@ -9,6 +9,8 @@
  *
  * Independently of that, a node may be told to *stand alone*. It is then the *founder* of its cluster if it knows no
  * established member, and otherwise the only *survivor*.
+ *
+ * An *established* member is a current one that has completed its initial sync (src/core/cluster/membership.ts).
  */
 import type { Core } from '../../sync/core.ts';
 import type { Link } from '../../sync/link.ts';

@@ -69,7 +69,7 @@ export interface Other {
 /** Writes younger than this count as in transit. Members renew what they have heard every 5 to 10 s, at each hop. */
 const TRANSIT_MS = 30_000;
 
-/** A longer absence is no weekend or holiday. */
+/** This covers a weekend or a holiday. A member that is absent for longer needs attention, however it stopped. */
 const SWITCHED_OFF_MS_MAX = 14 * 86_400_000;
 
 export function freshnessOf(members: readonly Other[], facts: FreshnessFacts): Freshness {
@@ -127,7 +127,10 @@ function stateOf(reasons: ReadonlySet<UnheardMember['reason']>): Freshness['stat
   return reasons.has('stopped') ? 'unconfirmed' : 'current';
 }
 
-/** Nobody sees the last machine of an evening stop. It was last seen running, before this node's start. */
+/**
+ * Whether an absent member needs no attention. The last member to be shut down has no witness of its stop. So a member
+ * also counts as switched off if it was last seen running before this node started or woke up.
+ */
 export function isSwitchedOff(
   { seenAs, seenMs = null }: Pick<PeerReport, 'seenAs' | 'seenMs'>,
   { nowMs, awakeSinceMs }: Pick<FreshnessFacts, 'nowMs' | 'awakeSinceMs'>,

@@ -13,7 +13,7 @@ import type { Clock } from '../../../../crdts/causality/clock.ts';
 import type { Core } from '../../sync/core.ts';
 import type { Link } from '../../sync/link.ts';
 
-/** Released leaves dial again after this code, with a backoff. */
+/** The code does not describe the cause. It is used because released leaves dial again after it, with a backoff. */
 const CODE = 'ClockTooLarge';
 const REASON =
   'This member has none of the data in its backup directory. If no other member is left to catch up with, stop it, and run "hearsay restore --lost-cluster". To start anew, move those backups away.';

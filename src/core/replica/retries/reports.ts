@@ -2,6 +2,8 @@
  * Reports of writes that were applied twice and could not be reverted (revert.ts). Somebody has to correct those by hand.
  *
  * A report is a system record of the default space, so every member shows it, also for a space that it does not hold.
+ *
+ * Its value is a `Duplicate` as an object, so those field names are stored.
  */
 import { unlessMalformed } from '../../../../crdts/errors/corruption.ts';
 import { type Edit, type Engine, keyOfNumber } from '../../../../crdts/engine/engine.ts';

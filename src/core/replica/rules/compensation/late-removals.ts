@@ -5,9 +5,10 @@
  * 2. Ann deletes the row, and undoes that. The undo writes the tag again, under a new dot.
  * 3. Bob's removal arrives. It replaces only the dot that he had seen, so the tag would stay.
  *
- * Bob's tombstone has the timestamp of the value that it deleted (crdts/records/deleted-names.ts), and the timestamp of
- * a restored value is derived from that of its original. So the member that receives the tombstone recognises the
- * restored tag, and *repeats* the removal with a tombstone of its own.
+ * The field `expires` of Bob's tombstone has the timestamp of the value that it deleted
+ * (crdts/records/deleted-names.ts), and the timestamp of a restored value is derived from that of its original. So the
+ * member that receives the tombstone recognises the restored tag, and *repeats* the removal with a tombstone of its
+ * own.
  *
  * The delete of a whole row is not repeated: the undo brings that row back whole.
  */

@@ -1,6 +1,8 @@
 /**
  * Notices for a leaf of release 0.1.0c or earlier, which keeps no copy of them (notices.ts). It gets a notice per refused
  * record, which stays until the leaf dismisses it or a limit is reached.
+ *
+ * Those leaves read the stored notice by its field names (`StoredNotice` in src/core/cluster/notices.ts).
  */
 import type { Path } from '../../../../../crdts/encoding/path.ts';
 import { decodeValue, encodeValue, overwrite } from '../../../../../crdts/types/register.ts';
