@@ -4,9 +4,12 @@
  *
  *     h T <path of the row's map> → when this member last got a mark for the row
  *
- * The retention runs from that time, unless the time in the mark is later. A device may upload its delete after weeks offline,
- * or have a wrong clock, and the other users must still get the whole retention. The notes also spare a scan of all records.
- * They need no schema, so they include the marks that arrive before the member knows one.
+ * A *mark* is a value of the row's internal field `~trashed` or `~purged` (crdts/rows/row-layout.ts). A *closure* is a
+ * mark that a member repeats when the retention is over (crdts/rows/closed-mark.ts). It does not renew the note.
+ *
+ * The retention runs from the note's time, unless the time in the mark is later. A device may upload its delete after
+ * weeks offline, or have a wrong clock, and the other users must still get the whole retention. The notes also spare a
+ * scan of all records. They need no schema, so they include the marks that arrive before the member knows one.
  *
  * Invariant: a row with `~trashed` or `~purged` has a note. A note may outlast its mark, until the purge looks at it.
  */

@@ -10,6 +10,9 @@
  * events in order. So a batch that arrives for the second time waits no longer, because whatever is left of the earlier
  * ones has come before it. For the same reason, nothing waits once a later round has delivered all its records without
  * the first batch being postponed again.
+ *
+ * A *postponed* batch is neither joined nor reverted, and the leaf sends it again. held-records.ts, which uses this
+ * class, describes that.
  */
 import type { DotSet } from '../../../../../crdts/causality/clock.ts';
 import type { Entry } from '../../../../../crdts/records/record.ts';

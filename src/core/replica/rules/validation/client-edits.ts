@@ -41,7 +41,8 @@ export class ClientEdits {
   check(edits: readonly Edit[], token: Grant | null | undefined, read: Read, nowMs: number): void {
     if (!this.#evaluator.appliesTo(token)) return;
     const changes = this.#changesOf([...this.#editsBefore(edits, nowMs), ...edits], read, nowMs);
-    // A client writes to the key as it is now. So unlike a leaf, it has no reason to leave expired values.
+    // A revival is an expired value that the edits would make visible again (`RuleRunner.revivalsBy`). A leaf may cause
+    // one because it has not seen the value. A client writes to the key as it is now, so any revival refuses its edits.
     const [revival] = this.#runner.revivalsBy(changes, 1, nowMs);
     const refusal =
       revival === undefined

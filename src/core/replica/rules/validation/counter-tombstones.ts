@@ -6,6 +6,9 @@
  * 3. Ann's next 995 would then be subtracted as they arrive, and no rule would be asked.
  *
  * Known limit: a chain that has been reset here may still grow on its writer, and nothing tells by how much.
+ *
+ * A *chain* is one writer's running totals in a counter (crdts/types/counter.ts). In identifiers, a *mark* is what a
+ * reset tombstone lists for a chain.
  */
 import type { Clock } from '../../../../../crdts/causality/clock.ts';
 import type { Actor } from '../../../../../crdts/causality/dot.ts';

@@ -1,6 +1,9 @@
 /**
  * Hashes of what a record holds, for restores.ts. A digest covers the path, the value and its expiry. It leaves out the
  * dot and the timestamp, which a restore changes.
+ *
+ * Digests are stored in the notes that members replicate (delete-notes.ts), and in the tables of replaced-values.ts. If
+ * their size or their input changes, including the labels below, the stored ones match nothing.
  */
 import { toByteString, Writer } from '../../../../../crdts/encoding/bytes.ts';
 import { documentsAt } from '../../../../../crdts/documents/chunk-path.ts';

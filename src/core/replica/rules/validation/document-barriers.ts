@@ -12,8 +12,8 @@
  *
  * An editor names a later timestamp to pass the chunks of another that it does not hold (src/app/documents/keeper-chain.ts).
  *
- * A batch with a root marker holds a whole document, and passes. The barriers of a leaf are one note (compensation-notes.ts), so all
- * members have them.
+ * A batch with a root marker (crdts/documents/chunk-path.ts) holds a whole document, and passes. The barriers of a leaf
+ * are one note (compensation-notes.ts), so all members have them.
  */
 import { fromByteString } from '../../../../../crdts/encoding/bytes.ts';
 import { documentOf, isMarker, markerPath, refusalTimeAt } from '../../../../../crdts/documents/chunk-path.ts';
@@ -25,7 +25,10 @@ import type { Core } from '../../../sync/core.ts';
 import { NOTE_MS, type Write } from '../compensation/compensation-notes.ts';
 import type { Change, Refusal } from './rule.ts';
 
-/** Followed by the leaf's node id. It lies among the notes about compensating values, whose names are hexadecimal. */
+/**
+ * Followed by the leaf's node id. It lies among the notes about compensating values, whose names are hexadecimal. The
+ * note is a list of pairs: `hashOf` a document or `ALL_DOCUMENTS`, and a timestamp. All of this is a stored format.
+ */
 const BARRIERS: Path = `${SYSTEM}e~`;
 /** Barriers for one leaf. Beyond it, the oldest applies to all of the leaf's documents. */
 const BARRIERS_MAX = 100;

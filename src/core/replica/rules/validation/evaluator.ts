@@ -56,7 +56,10 @@ export class Evaluator {
     this.#runner = parts.runner;
   }
 
-  /** Whether writes with this token must be validated. Undefined stands for the member's own program. */
+  /**
+   * Whether writes with this token must be validated. Undefined stands for the member's own program, and null for
+   * another writer that has no token.
+   */
   appliesTo(token: Grant | null | undefined): token is Grant | null {
     return token !== undefined && (this.#runner.hasRules || token?.quotaBytes !== undefined);
   }

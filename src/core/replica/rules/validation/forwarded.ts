@@ -12,6 +12,9 @@
  * The records are still joined or reverted whole. All parts are validated with the sender's token, each after the earlier
  * ones, so forged events achieve no more than several batches would. The lost events of members are an exception
  * (`#mayCarryLostCompensation` in batch-validator.ts).
+ *
+ * crdts/types/counter.ts defines a counter's *chains*. crdts/causality/timestamp.ts describes the reserved timestamps
+ * of default and restored values.
  */
 import type { Actor } from '../../../../../crdts/causality/dot.ts';
 import { type Entry, ofKind, TOMBSTONE } from '../../../../../crdts/records/record.ts';

@@ -12,7 +12,10 @@ import { NO_BYTES } from '../../../../../crdts/records/record.ts';
 import type { Core, Now } from '../../../sync/core.ts';
 import type { Link } from '../../../sync/link.ts';
 
-/** Above the ids of reads, and below those of replica/leaves/confirmations.ts. */
+/**
+ * The request id of every question. member-role.ts recognises the answers by it, so no other `fetch` may use it. It is
+ * above the ids of reads, and below those of src/core/replica/leaves/confirmations.ts.
+ */
 export const INQUIRY_REQUEST = 2 ** 47;
 
 export class Inquiries {

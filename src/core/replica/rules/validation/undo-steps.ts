@@ -22,6 +22,9 @@
  * 4. The row does not read as it did before the delete, so the restore is not exact (restores.ts).
  *
  *     stored: { text ann }            sent: { id, text bob }          asked: restore with bob │ text bob → ann
+ *
+ * restores.ts defines *restore* and *unit*. `~edited` is the flag that each update of a row turns on
+ * (crdts/rows/row-layout.ts).
  */
 import { rankOf, RESTORED } from '../../../../../crdts/causality/timestamp.ts';
 import type { Path } from '../../../../../crdts/encoding/path.ts';
