@@ -1,6 +1,8 @@
 /**
  * Finds the description of the collection that a key belongs to. A catalog is for one space and never changes, so a
  * request that keeps one sees one schema.
+ *
+ * description.ts defines *description*, and the properties that are used here.
  */
 import { DescribedField } from './described-field.ts';
 import type { CollectionDescription, KnownCollection } from './description.ts';

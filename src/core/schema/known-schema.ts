@@ -1,4 +1,8 @@
-/** What one member knows of the schema: the collections of its own rules, and then the published ones, the latest first. */
+/**
+ * What one member knows of the schema: the collections of its own rules, and then the published ones, the latest first.
+ *
+ * A collection is *published* if its description (description.ts) is in one of the system records of published.ts.
+ */
 import type { Engine } from '../../../crdts/engine/engine.ts';
 import { hasCode } from '../../../crdts/errors/error.ts';
 import { byPrecedence } from '../../../crdts/types/register.ts';

@@ -4,6 +4,9 @@
  *
  * The last write wins. During a rolling upgrade, the rules' record is therefore that of the member which started last. No
  * member writes it again in response, so two versions do not fight. Each member prefers its own rules anyway.
+ *
+ * The records' paths and values are a stored format (description.ts). The names in `SCHEMA_SOURCES` are public: the
+ * HTTP API returns them as `source`.
  */
 import { readStored } from '../../../crdts/errors/corruption.ts';
 import type { Edit, Engine } from '../../../crdts/engine/engine.ts';

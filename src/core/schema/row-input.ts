@@ -6,6 +6,9 @@
  *
  * A valid value is stored as it is. Any other is converted only if that loses nothing and has one meaning. A field that
  * the description lacks passes unchanged, because another version of the app may read it.
+ *
+ * described-field.ts defines *shown*, *stored* and *converted*. The fields of `RowIssue` are public: HTTP responses
+ * list them as the `issues` of `InvalidRow`.
  */
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import { ID } from '../../../crdts/rows/row-layout.ts';

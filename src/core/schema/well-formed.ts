@@ -1,4 +1,9 @@
-/** Checks that a value from a client or a disk is a description (description.ts). Unknown properties are allowed. */
+/**
+ * Checks that a value from a client or a disk is a description (description.ts). Unknown properties are allowed.
+ *
+ * published.ts leaves out a stored description that fails this check. So a stricter check or a lower `FIELDS_MAX` can
+ * hide collections that an earlier release has published.
+ */
 import { type CollectionDescription, FIELD_TYPES, VALUE_KINDS } from './description.ts';
 
 type Check = (value: unknown) => boolean;
