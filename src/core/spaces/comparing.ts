@@ -7,6 +7,9 @@
  *             ──▶ the slots that both hold differ: their sums are sent ──▶ each slot that differs is fetched
  *
  * A summary names all members. In a large cluster, most of those that would only repeat the last one are therefore left out.
+ *
+ * A slot's *sum* is the XOR of the digests of its rows in the directory (directory.ts). holder-list.ts defines holder
+ * lists and *pending* holders, and owners.ts the settings. src/core/protocol/spaces.ts has the messages.
  */
 import { WATCHED_ALL_MAX } from '../cluster/neighbours.ts';
 import { type ControlMessage, LIST_GROUPS } from '../protocol/spaces.ts';

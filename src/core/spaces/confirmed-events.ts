@@ -7,6 +7,9 @@
  * leaves those out.
  *
  *     s k → clock      a checksum, and the noted events
+ *
+ * A *return* is the round in which a leaf gives its data back during a recovery window
+ * (src/core/replica/recovery/returns.ts).
  */
 import { Clock } from '../../../crdts/causality/clock.ts';
 import { Writer } from '../../../crdts/encoding/bytes.ts';

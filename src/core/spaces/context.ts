@@ -1,7 +1,8 @@
 /**
  * What the components of `Spaces` share: the store, the time, the effects, and the numbering of batches.
  *
- * Whatever a member says about its directory or its holder lists must be durable first. `afterDurable` holds it back.
+ * Whatever a member says about its directory (directory.ts) or its holder lists (holder-list.ts) must be durable first.
+ * `afterDurable` holds it back.
  */
 import { assert } from '../../../crdts/errors/assert.ts';
 import { fromByteString } from '../../../crdts/encoding/bytes.ts';

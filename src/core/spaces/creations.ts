@@ -7,6 +7,8 @@
  * has its deletion row, and so does one that was opened and closed without a write.
  *
  * A leaf counts even if it may only read, because its node record would create the space.
+ *
+ * A *row* is an entry of the member's directory of spaces (directory.ts). keys.ts has the layout of the stored keys.
  */
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import { NO_BYTES } from '../../../crdts/records/record.ts';

@@ -5,6 +5,9 @@
  * A search is due after a file's header or description has changed. The sweeper then sets the next time. The time is a
  * local key, written with the batch that causes it. A copy that has files and lacks the key is due at once: it was
  * restored from a backup, or written by an earlier release.
+ *
+ * A file's *description* is the value at its key. Its *header* and contents are system records
+ * (src/runtime/files/records.ts). directory.ts describes the directory's rows.
  */
 import { encodeUtf8, toByteString } from '../../../crdts/encoding/bytes.ts';
 import type { Path } from '../../../crdts/encoding/path.ts';

@@ -17,6 +17,8 @@
  *     Pr              present if the store was restored from a backup with spaces, even if its part has none
  *     Pu user 0 name  this member has created the space for the user
  *     Pb              the name of a leaf's space; a leaf has none of the other keys
+ *
+ * directory.ts explains rows and copy numbers, holder-list.ts the holder lists, and owners.ts the participants.
  */
 import { decodeUtf8, encodeUtf8, fromByteString, toByteString } from '../../../crdts/encoding/bytes.ts';
 import type { Key, OrderedStore } from '../../../crdts/ordered/store.ts';

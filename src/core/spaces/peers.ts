@@ -1,4 +1,7 @@
-/** The members that this member has a lane to, and its open questions to them. */
+/**
+ * The members that this member has a lane to, and its open questions to them. A *lane* is the part of a link that
+ * carries the messages about spaces (src/core/protocol/spaces.ts). peer.ts has the state of one.
+ */
 import type { Answer, Question } from '../protocol/spaces.ts';
 import type { LinkId } from '../protocol/terms.ts';
 import type { Context } from './context.ts';
@@ -10,7 +13,10 @@ interface Asked {
   readonly answered: (answer: Answer | null) => void;
 }
 
-/** A member that starts dials all others at once. They get this many times `retryMs` more than the first. */
+/**
+ * A member that starts dials all others at once. No member counts as away until this many times `retryMs` after the
+ * first one has connected.
+ */
 const DIALLING_FACTOR = 10;
 
 export class Peers {

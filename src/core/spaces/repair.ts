@@ -1,4 +1,8 @@
-/** Repairs what verify.ts has found in the directory, the holder lists and the settings of a running member. */
+/**
+ * Repairs what verify.ts has found in the directory, the holder lists and the settings of a running member.
+ *
+ * directory.ts explains the directory's rows and the copy numbers, and keys.ts lists the stored keys.
+ */
 import { Engine } from '../../../crdts/engine/engine.ts';
 import type { Key } from '../../../crdts/ordered/store.ts';
 import type { Finding } from '../inspect/verify.ts';

@@ -43,7 +43,7 @@ export class CopyIdentity extends Identity {
     this.rename(node);
   }
 
-  /** A member that has met no peer has no cluster yet. This is then the id that it will found. */
+  /** A member that has met no peer has no cluster yet. This is then the id of the cluster that it will bootstrap. */
   override get cluster(): string {
     return this.#host.cluster() ?? this.#founding ?? this.node;
   }

@@ -1,4 +1,8 @@
-/** The spaces in a store, for tools that run no member: backup, restore, salvage, verification and read-only views. */
+/**
+ * The spaces in a store, for tools that run no member: backup, restore, salvage, verification and read-only views.
+ *
+ * directory.ts explains the directory's rows and the copy numbers, and keys.ts lists the stored keys.
+ */
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { Key, OrderedStore, RangeOptions } from '../../../crdts/ordered/store.ts';
 import { shardOf } from '../cluster/placement.ts';

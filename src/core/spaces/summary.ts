@@ -3,6 +3,9 @@
  * moves per slot. A summary has at most four groups of moves per member.
  *
  * This file imports nothing, so that the client's declarations can use its types.
+ *
+ * The field names and string values of the exported types are public: `SpacesSummary` is part of the status in the HTTP
+ * API. holder-list.ts defines *ready*, *pending* and *draining*.
  */
 
 /**
