@@ -3,7 +3,7 @@
  *
  * A cluster is restored from a backup that lacks Ann's latest row. Bob's leaf reconnects first, and forwards that row. The
  * rules validate it with Bob's token, and a refusal would delete it on Ann's device too. So Bob's leaf says that it *awaits
- * authors*, and the member *declines* the row: it neither stores nor corrects it (../replica/rules/compensation/declines.ts).
+ * authors*, and the member *declines* the row: it neither stores nor reverts it (declines.ts).
  *
  *     off ──a member declines──▶ on ──a review completes, and nothing in it was declined──▶ off
  *
@@ -12,6 +12,8 @@
  * ⚑ decline-ends: the leaf differs from its member while the wait is on, perhaps only by a removal that no clock shows.
  * So it sends a *review*: a full round that offers everything again. It does so on each new link, and as soon as it awaits
  * no author any more. The member then refuses what it cannot accept, and its compensating writes make the two equal.
+ *
+ * The leaf stores one key while the wait is on:
  *
  *     h s f → the wall clock time at which the wait began
  */

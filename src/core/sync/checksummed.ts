@@ -5,7 +5,11 @@
 import { Reader, refuseUnless, Writer } from '../../../crdts/encoding/bytes.ts';
 import { crc32 } from '../../../crdts/encoding/crc32.ts';
 
-/** The keys with such values: a leaf's history (upload/history.ts) and its refusals (../replica/outcomes/stored-refusals.ts). */
+/**
+ * Every key in this range must have such a value, because src/core/inspect/verify.ts reports any other as corrupt. It
+ * includes a leaf's history (src/core/sync/upload/history.ts) and its refusals (stored-refusals.ts). Some keys outside
+ * it use the same stored format.
+ */
 export const CHECKSUMMED_KEYS = { start: 'h\0\0o', end: 'h\0\0t' } as const;
 
 export function withChecksum(content: Uint8Array): Uint8Array {

@@ -24,6 +24,9 @@
  * ⚑ dead-last: dead dots are not removed until the round completes, because until then the local clock lacks the events
  * that replaced them. Removing them earlier would make this replica differ from others that have an equal clock and
  * still hold them.
+ *
+ * A *return* is a full round in which a leaf gives its data back during a recovery window
+ * (src/core/replica/recovery/returns.ts).
  */
 import { Reader, refuseUnless, toByteString } from '../../../crdts/encoding/bytes.ts';
 import { isWellFormed } from '../../../crdts/records/check.ts';

@@ -99,7 +99,7 @@ export class Sender {
   #returnedCount = 0;
   readonly #pending = new Set<Path>();
   #round: Round | null = null;
-  /** ⚑ joining-round: paths to send before the running round goes on. */
+  /** ⚑ joining-round: paths to send before the running round goes on. joining-round.ts has the reason. */
   #removals: Path[] = [];
   /** When the next round is due. Infinite if the peer is not known to lack anything. */
   #roundMs: number;
@@ -403,7 +403,7 @@ export class Sender {
     this.#outbox.arrived(upTo);
   }
 
-  /** The member has neither stored nor corrected these events, or some removal (author-wait.ts). */
+  /** The member has neither stored nor reverted these events, or some removal (author-wait.ts). */
   declined(dots: Clock): void {
     this.#outbox.declined(dots);
     const others = (this.#link.declined ??= new Clock());
@@ -480,7 +480,7 @@ export class Sender {
     const { identity } = this.#core;
     const forwarded = new Clock();
     link.peer.behind.minus(this.#walked).forEach((actor, from, to) => {
-      // A disowned actor may still have unsent writes of this leaf.
+      // An actor that this leaf has given up (`Identity.disown`) may still have unsent writes of this leaf.
       if (!identity.isOwn(actor) && identity.nodeOf(actor) !== identity.node) forwarded.add(actor, from, to);
     });
     if (forwarded.isEmpty || link.isReturning) return false;

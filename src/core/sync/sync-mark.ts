@@ -6,6 +6,9 @@
  *
  * The goal is fixed because waiting for equal clocks might never end: under constant writing, some replica always lacks
  * something.
+ *
+ * A *notice* tells a leaf that a write was refused (src/core/cluster/notices.ts). *Listed* means listed as unsaved
+ * (src/core/replica/outcomes/lost-edits.ts).
  */
 import type { Clock } from '../../../crdts/causality/clock.ts';
 import type { Core } from './core.ts';

@@ -290,6 +290,7 @@ export class ClockBases {
   }
 }
 
+/** This encoding is both stored in the log and sent in `complete`. So is the result of `hashWithout`, as `hash`. */
 export function writeBase(to: Writer, { marker, hash, beyond }: Base): void {
   to.byteString(marker.actor);
   to.varint(marker.n);
@@ -305,7 +306,8 @@ const readBase = (reader: Reader): Base => ({
 
 /**
  * The actor that stands for the bases of `actor` in a feed position. The marker itself cannot: a position from the
- * middle of a walk may contain a marker without its base.
+ * middle of a walk may contain a marker without its base. Clients keep aliases in their cursors, so this mapping must
+ * not change.
  */
 const aliasOf = (actor: Actor): Actor => (String.fromCharCode(actor.charCodeAt(0) ^ 0xff) + actor.slice(1)) as Actor;
 

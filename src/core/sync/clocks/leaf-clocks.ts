@@ -12,6 +12,9 @@
  *
  * Limitation: each process run adds an interval to the clock. So a cluster with more process runs than
  * `CAUSAL_CONTEXT_INTERVALS_MAX` cannot be restored from a leaf alone.
+ *
+ * A *scope* is a set of dots of which a full round lists the live ones (receiver.ts). A *return* is the round in which
+ * a leaf gives its data back during a recovery window (src/core/replica/recovery/returns.ts).
  */
 import type { Clock } from '../../../../crdts/causality/clock.ts';
 import type { Actor } from '../../../../crdts/causality/dot.ts';

@@ -14,6 +14,9 @@
  *
  * Other modules decide what to send: pushes (sender.ts), anti-entropy rounds (round.ts), answers to reads
  * (answers.ts) and a leaf's uploads (upload/).
+ *
+ * A *split* counter is stored under several keys (crdts/engine/large-counters.ts). A *return* is a leaf's round during
+ * a recovery window (src/core/replica/recovery/returns.ts).
  */
 import { assert } from '../../../../crdts/errors/assert.ts';
 import { Writer } from '../../../../crdts/encoding/bytes.ts';

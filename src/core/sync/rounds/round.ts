@@ -25,6 +25,9 @@
  * When the sender is a leaf, `complete` adds only the leaf's own actors to the peer's clock, because the rest of the
  * leaf's clock is valid only for its prefixes. Its round is full also for the deletes of other writers: a member that was
  * rolled back may have no other way to learn of them.
+ *
+ * A *return* is a full round over a leaf's *confirmed state*, which leaves out its *pending* events
+ * (src/core/sync/upload/confirmed.ts).
  */
 import type { Now } from '../../protocol/terms.ts';
 import { Writer } from '../../../../crdts/encoding/bytes.ts';

@@ -13,6 +13,9 @@
  * the answers, using fewer bits for likelier ones. It estimates the probabilities from the answers so far. The decoder
  * sees the same answers and makes the same estimates, so the probabilities need not be sent.
  *
+ * The result is transmitted, as the field `gone` of `alive`. The decoder must compute exactly the encoder's
+ * probabilities, so the priors, `ANSWERS_MAX`, `CERTAIN` and the rounding are all part of the protocol.
+ *
  * Source: Rissanen, Langdon, *Arithmetic coding* (1979). The coder divides its range as in Mahoney's lpaq.
  */
 import { malformed, type Reader, Writer } from '../../../../crdts/encoding/bytes.ts';

@@ -27,7 +27,10 @@ import { type Chain, chainBegin, readMark } from '../../../../crdts/types/counte
 import type { Core, Now } from '../core.ts';
 import type { Link } from '../link.ts';
 
-/** A reason to keep a reset tombstone, in addition to those for any tombstone. */
+/**
+ * A reason to keep a reset tombstone, in addition to those for any tombstone. The values of `for` are public, as
+ * `WaitsFor.for` (src/core/inspect/reports.ts).
+ */
 export type MarkWait =
   /** The record still holds a named chain, from which the tombstone's total is subtracted. */
   | { readonly for: 'chain'; readonly actor: Actor }

@@ -1,6 +1,9 @@
 /**
  * A member's side of tombstone collection (tombstones.ts). A member knows the other members' clocks, so it can tell which
  * tombstones they all have (are *stable*). It drops those, and answers the nodes that ask about theirs.
+ *
+ * `PartPlace` in tombstones.ts defines *pass*, *slice* and *part*. A *wide* record has many dots, and so is costly to
+ * read (crdts/records/records.ts). In identifiers, a *mark* is a reset tombstone.
  */
 import { Clock, dotsOf } from '../../../../crdts/causality/clock.ts';
 import type { Dot } from '../../../../crdts/causality/dot.ts';

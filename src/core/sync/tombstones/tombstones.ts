@@ -36,7 +36,7 @@ const TOMBSTONES_A_QUESTION = 1_000;
 /** Reasons that `waitsOf` reports besides the members. A reset tombstone has some for each chain that it names. */
 const WAITS_MAX = 100;
 
-/** A reason to keep a tombstone. */
+/** A reason to keep a tombstone. The values of `for` are public, as `WaitsFor.for` (src/core/inspect/reports.ts). */
 export type Wait =
   /** This member's clock is not known to contain it. `hasConnected` refers to this run. */
   | { readonly for: 'member'; readonly node: string; readonly hasConnected: boolean }

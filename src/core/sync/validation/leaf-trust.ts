@@ -12,6 +12,9 @@
  * did not know of this one. It may have been unaware of other members too, and those may still send the deleted values
  * here. Completing the round would add the deletes to the local clock without any tombstone, so a deleted value that
  * arrived afterwards would never be removed.
+ *
+ * *Operation records* make a leaf's retries idempotent (src/core/cluster/grants.ts). *Notices* lie under the same
+ * prefix, and tell a leaf of its refused writes (src/core/cluster/notices.ts).
  */
 import { Clock, type DotSet } from '../../../../crdts/causality/clock.ts';
 import type { Actor } from '../../../../crdts/causality/dot.ts';

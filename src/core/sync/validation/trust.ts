@@ -38,7 +38,10 @@ export interface Trust {
   mayKeep(record: SentRecord, heldCount: number | null, covered: DotSet, asSent?: readonly Entry[]): boolean;
   /** Returns the records whose causal context the peer can pay for. The others are refused for now. */
   recordsWithinBudget(records: SentRecord[], ahead: Clock): SentRecord[];
-  /** Called before any of these records is applied. With `isReturn`, they will leave no causal context. */
+  /**
+   * Called before any of these records is applied. With `isReturn`, a leaf is giving its data back in a recovery window
+   * (src/core/replica/recovery/returns.ts), and they will leave no causal context.
+   */
   checkRecords(records: readonly SentRecord[], isReturn?: boolean): void;
   /** Applies records, using the trusted part of `seen` as their coverage. It defaults to the peer's clock. */
   join(records: readonly SentRecord[], seen?: Seen): void;
