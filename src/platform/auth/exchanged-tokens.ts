@@ -5,6 +5,9 @@
  * latest, and the device's disk alone still holds no secret.
  *
  *     link    base64url(nonce (12) ‖ ChaCha20-Poly1305(the new token's secret))
+ *
+ * Here a *link* is one such encrypted token. Leaves store their links (src/runtime/leaves/sign-in.ts), so this format
+ * and the label in `keyOf` must not change.
  */
 import { concat } from '../../../crdts/encoding/bytes.ts';
 import { fromBase64Url, toBase64Url } from '../system/base64url.ts';

@@ -55,7 +55,11 @@ const USER_BYTES_MAX = 255;
 const SPACE_RIGHTS_MAX = 100;
 /** The nesting of an application's claims. It also stops a cycle. */
 const CLAIM_LEVELS_MAX = 8;
-/** A member reads a user's whole count for each space that it creates. The app vouches for each `authorized` one. */
+/**
+ * The defaults and the limit of `spacesMax`. There is a limit because a member reads a user's whole count for each
+ * space that it creates. `listed` is for a token that lists spaces. `authorized` is for one that does not. It is
+ * higher, because the app's `authorize` approves each of those spaces.
+ */
 export const SPACES_MAX = { listed: 100, authorized: 1_000, max: 10_000 } as const;
 
 /**

@@ -8,8 +8,11 @@
  *
  *     hearsay seal 1         the pre-shared key of the handshake (transport/seal.ts)
  *     hearsay discovery 1    8 bytes that identify the key, also in announcements; not secret
- *     hearsay cluster 1      from the pre-shared key: the id of a cluster that is founded with this key
+ *     hearsay cluster 1      from the pre-shared key: the id of a cluster that is bootstrapped with this key
  *     hearsay token 1        the key from which token secrets are derived (token.ts)
+ *
+ * The labels must not change. Members of different releases must derive the same keys, and issued tokens depend on
+ * them.
  */
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import { hide } from './hide.ts';

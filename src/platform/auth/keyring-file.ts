@@ -30,6 +30,7 @@ export interface SavedRing {
   readonly sinceMs: number;
 }
 
+/** The JSON in `cluster.keyring`. These field names are stored, including the two from `SavedRing`. */
 interface Stored extends Pick<SavedRing, 'dropped' | 'sinceMs'> {
   readonly version: 1;
   readonly current: string;

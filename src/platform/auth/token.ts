@@ -18,8 +18,9 @@
  *     number of key prefixes and those · if there are any spaces, `spacesMax`
  *
  * A user token may have no prefixes. If it has `spacesMax` but no spaces, it lists the empty name, which no space has.
- * One with the application's own claims has version 3, and ends with those as JSON text. One with a limited right has
- * version 4, with or without such claims, so that earlier releases refuse it.
+ * One with the application's own claims has version 3, and ends with those as JSON text. A right to a space is
+ * *limited* if it has `keys`. A token with such a right has version 4, with or without the application's claims, so
+ * that earlier releases refuse it.
  *
  * The text always begins with `ht1_`, so a node that does not know a version reports that as
  * the reason for its refusal.
@@ -44,6 +45,7 @@ import { hide } from './hide.ts';
 import { isJwt } from './jwt.ts';
 import type { Primitives } from './primitives.ts';
 
+/** A token encodes its mode as the index in this list, so the order must not change. */
 export const TOKEN_MODES = ['read', 'write', 'admin'] as const;
 export type TokenMode = (typeof TOKEN_MODES)[number];
 
