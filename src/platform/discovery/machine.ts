@@ -15,7 +15,7 @@ export const POLL_MS = 5_000;
 
 export interface MachineOptions {
   readonly changed: () => void;
-  /** Default: this machine's interfaces. If it throws, as in some sandboxes, the addresses count as unchanged. */
+  /** Default: this machine's interfaces. If it throws, as in some sandboxes, that counts as having no addresses. */
   readonly interfaces?: (() => Interfaces) | undefined;
   /** Default `Date.now`. */
   readonly wallMs?: (() => number) | undefined;
