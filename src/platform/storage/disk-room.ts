@@ -204,7 +204,8 @@ export class DiskRoom implements Room {
 const isLackOfRoom = (error: unknown): boolean => hasCode(error, ['StorageFull']) || isFull(error);
 
 /**
- * If the other program has removed its file by the time that a vague error is classified, the disk looks
- * broken. Only several in a row show that it is.
+ * A *vague* error is one of LMDB that may hide a full disk (`isVague` in storage-errors.ts). Another program may have
+ * filled the disk, and freed the space again by the time that such an error is classified. The disk then looks broken.
+ * Only several vague errors in a row show that it is.
  */
 const mayBeShortWrite = (error: unknown): boolean => hasCode(error, ['StorageFailed']) && isVague(error.cause);

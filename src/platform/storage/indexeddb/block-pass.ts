@@ -10,6 +10,8 @@
  * bounds the log of a store that never pauses.
  *
  * Invariant: the stored segments and the frames still needed give the state of the store at the last durable commit.
+ *
+ * rolling-log.ts defines *frames* and *marks*, block.ts *blocks*, and segment.ts *segments*.
  */
 import { KEYS_END } from '../../../../crdts/engine/key-layout.ts';
 import type { Key } from '../../../../crdts/ordered/store.ts';

@@ -7,6 +7,8 @@
  * In a block of records, the first bytes of each value are stored as differences from those of the previous value. They
  * hold the dot, and rows differ in their dots but not in the steps between them. These *plain* bytes are then compressed
  * like a message, because neighbours repeat field names and timestamps. plain-block.ts reads a block.
+ *
+ * The layout and the compression are a stored format.
  */
 import { Writer } from '../../../../crdts/encoding/bytes.ts';
 import type { Key } from '../../../../crdts/ordered/store.ts';

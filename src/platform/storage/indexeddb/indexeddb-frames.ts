@@ -15,6 +15,9 @@
  * Invariant: a store has one writer at a time. Opening a store takes ownership of it, and every write transaction
  * checks the ownership, so two tabs never write the same log. Over the quota even the owner cannot be written. The first
  * successful append then takes ownership, provided that nothing was written since the store was read.
+ *
+ * The database's name, and the values of `FRAMES`, `OWNER` and `STORE_ID_KEY`, are stored in users' browsers.
+ * side-database.ts and src/browser/storage/erase.ts build the same name.
  */
 import { concat } from '../../../../crdts/encoding/bytes.ts';
 import { HearsayError } from '../../../../crdts/errors/error.ts';

@@ -8,6 +8,9 @@
  *
  * Invariant: the blocks hold only durable values.
  * Known limit: a range passes over deleted entries one by one until they are folded.
+ *
+ * A *tombstone* here is only the placeholder of a deleted key among the changes (src/platform/storage/wal/overlay.ts).
+ * rolling-log.ts defines *frames*.
  */
 import { copyOf } from '../../../../crdts/encoding/bytes.ts';
 import { KEYS_END } from '../../../../crdts/engine/key-layout.ts';

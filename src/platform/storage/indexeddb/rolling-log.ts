@@ -16,6 +16,9 @@
  *
  * Invariant: replaying the oldest needed frame and all later ones, over any blocks, gives the state of the store at the
  * last commit.
+ *
+ * The bytes of a frame are a stored format. Follower tabs also replay them (src/browser/follower/mirror.ts). A change
+ * to what `append` writes needs a new version of the frames.
  */
 import { copyOf, Reader, refuseUnless, Writer } from '../../../../crdts/encoding/bytes.ts';
 import { HearsayError } from '../../../../crdts/errors/error.ts';

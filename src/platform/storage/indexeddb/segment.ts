@@ -5,6 +5,8 @@
  *     checksum of the rest (4 bytes), frame, start, end, and for each block: first key, plain length, compressed bytes
  *
  * Invariant: the ranges of a store's segments cover all keys exactly once. So a lost segment is detected.
+ *
+ * This layout and `checksumOf` are a stored format. A *frame* is one commit of the log (rolling-log.ts).
  */
 import { Reader, refuseUnless, Writer } from '../../../../crdts/encoding/bytes.ts';
 import { KEYS_END } from '../../../../crdts/engine/key-layout.ts';

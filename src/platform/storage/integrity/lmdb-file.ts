@@ -31,7 +31,10 @@ export const HEAD = {
   pageCount: HEAD_BYTES - 4,
 } as const;
 export const PAGE = { branch: 1, leaf: 2, longValue: 4 } as const;
-/** Keys in the root database: the file format, and the checkpoint position of the write-ahead log (log-frames.ts). */
+/**
+ * Stored keys in LMDB's root database: the file format, and the checkpoint position of the write-ahead log
+ * (log-frames.ts).
+ */
 export const FORMAT_KEY = 'format';
 export const LOG_KEY = 'log';
 /**
