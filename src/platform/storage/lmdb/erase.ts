@@ -1,4 +1,9 @@
-/** Removes a store's files, and those of its spaces. The directory stays, and so does everything else in it. */
+/**
+ * Removes a store's files, and those of its spaces. The directory stays, and so does everything else in it.
+ *
+ * A store with spaces is several stores (space-directories.ts). While they are removed, the marker `DESTROYED_FILE`
+ * exists, so that `finishErasure` can complete the removal after a crash.
+ */
 import { rmdir, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { HearsayError } from '../../../../crdts/errors/error.ts';

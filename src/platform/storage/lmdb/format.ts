@@ -41,6 +41,7 @@ interface Formats {
   readonly later: readonly { readonly prefixes: readonly string[]; readonly format: string }[];
 }
 
+/** The first letters of the keys of spaces. src/core/sync/key-spaces.ts lists the letters of all stored keys. */
 const SPACES_PREFIXES = ['S', 'D', 'P'];
 const UNPACKED: Formats = {
   first: 'hearsay 3',

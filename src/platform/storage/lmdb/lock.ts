@@ -40,6 +40,10 @@ export interface DirectoryLock {
   release(): Promise<void>;
 }
 
+/**
+ * The final and the temporary name of a lock's socket. Processes of different releases exclude each other only if they
+ * use the same names, here and in `pipeOf`. `WORK_FILE` in abandoned-work.ts matches them too.
+ */
 const LASTING_NAME = /^writer-(\d+)-[0-9a-f]{16}\.lock$/;
 const PASSING_NAME = /^writer-\d+-[0-9a-f]{16}\.lock\.new$/;
 

@@ -3,6 +3,9 @@
  *
  *     DIR/spaces/team_7-<hash of the name>/
  *     DIR/spaces/destroyed                     while `destroy` is removing the whole store
+ *
+ * A space's data is found by computing the name of its directory again, so the result of `spaceDirectory` must not
+ * change.
  */
 import { createHash } from 'node:crypto';
 import { readdirSync } from 'node:fs';

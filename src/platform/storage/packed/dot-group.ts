@@ -9,6 +9,8 @@
  *     middle     the other bytes, with their length
  *
  * A group that would not get shorter is stored as it is. It starts with a dot's index, which is below both tags.
+ *
+ * The short form and both tags are stored in data files (packed-store.ts), so later releases must still read them.
  */
 import { Writer } from '../../../../crdts/encoding/bytes.ts';
 

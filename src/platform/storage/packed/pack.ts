@@ -23,7 +23,10 @@ export interface Pack {
   hasLoose: boolean;
 }
 
-/** No record starts with these tags, and they differ in more than one bit. */
+/**
+ * No record starts with these tags, and they differ in more than one bit. They are stored, and `MASKED_BYTES` is part
+ * of the stored format too.
+ */
 const WHOLE = 0x50;
 const WITH_LOOSE = 0x6f;
 

@@ -8,6 +8,8 @@
  * ⚑ half-moved: readers must be able to tell that LMDB holds only part of a checkpoint. A position that says the checkpoint has
  * begun is therefore stored with every slice: on a full disk, any of them may be the first that fits. The position that says it
  * is complete is stored only once all entries are on disk.
+ *
+ * The *position* is the checkpoint position of log-frames.ts, and a *layer* is a set of writes in memory (pending.ts).
  */
 import { Turns } from '../../system/turns.ts';
 import type { CheckpointPosition } from './log-frames.ts';

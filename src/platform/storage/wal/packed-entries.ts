@@ -6,6 +6,8 @@
  *
  * An entry is identified by its offset, so it needs no objects of its own. Keeping a string, an array and a Map entry
  * for each entry would take several times the memory, and the garbage collector would copy each of them twice.
+ *
+ * These bytes are written to the log as they are, so this layout is a stored format. The lengths are little-endian.
  */
 import type { Key } from '../../../../crdts/ordered/store.ts';
 import { hashOfKeyIn } from './key-hash.ts';

@@ -9,6 +9,8 @@
  * ⚑ half-moved: the writer keeps working between steps 1 and 2. It may overwrite a frame, or write a new one and begin
  * to checkpoint it, so the snapshot can need a frame that step 1 did not find. The reader then starts again. If the
  * same frame is missing twice in a row, the WAL is corrupt.
+ *
+ * log-frames.ts defines *frames* and the *checkpoint position*.
  */
 import type { HearsayError } from '../../../../crdts/errors/error.ts';
 import type { RowAccess } from '../../../../crdts/rows/row-access.ts';

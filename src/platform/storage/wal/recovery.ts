@@ -10,6 +10,8 @@
  * Limitation: with `relaxed` durability, commits are not synced, so a power cut can lose one frame and keep later ones.
  * Recovery discards the frames after such a gap. Their numbers must not be reused, because a read-only view may have
  * seen those frames. In this case recovery therefore checkpoints and deletes the WAL before the store opens.
+ *
+ * log-frames.ts defines *frames* and the *checkpoint position*. The *tree* is the LMDB data file (tree.ts).
  */
 import { hasCode } from '../../../../crdts/errors/error.ts';
 import type { LogFiles } from './log-files.ts';
