@@ -1,4 +1,9 @@
-/** HTTP API metrics: response counts by route and status, and latencies. Gauges are read from the API on demand. */
+/**
+ * HTTP API metrics: response counts by route and status, and latencies. Gauges are read from the API on demand.
+ *
+ * src/platform/telemetry/metrics/network.ts splits the keys of `answers` and `latencies` at spaces into public labels,
+ * so their parts must keep their order and contain no space.
+ */
 import { Counts, Histograms } from './histogram.ts';
 
 /** Above the number of method and route pairs. Each pair costs a histogram. */

@@ -3,6 +3,9 @@
  *
  * They only grow while the process runs and are never reset, so a reader computes differences. Current values, such as
  * pending bytes or a peer's lag, are not kept here. They are read at each scrape.
+ *
+ * The values of `WaitKind` and `WaitEnd` are public as label values. The keys of `waits` and `levels` are split at
+ * spaces into labels, so their parts must keep their order and contain no space.
  */
 import { Counts, Histogram, Histograms } from './histogram.ts';
 

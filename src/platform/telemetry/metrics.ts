@@ -7,7 +7,10 @@
  * scrapes. A snapshot costs as much as `status()` and does not depend on the amount of data.
  *
  * ⚑ bounded: label values come from fixed lists, API routes, and up to `PEERS_MAX` members (the rest are counted in
- * `hearsay_peers_unlisted`). Except for the names of members and feeds, nothing that a client or a peer chooses becomes a label.
+ * `hearsay_peers_unlisted`). Nothing that a client or a peer chooses becomes a label, except for the names of members
+ * and feeds, and close codes, whose number samples.ts limits.
+ *
+ * The names of metrics, their labels and the label values are public, and must not change.
  */
 import { AGREEMENT } from './metrics/agreement.ts';
 import { BACKUPS } from './metrics/backups.ts';

@@ -14,6 +14,8 @@
  * is not sampled is not sent to peers.
  *
  * Spans never contain keys or values, because traces are sent to other systems than the data.
+ *
+ * The names of spans and attributes are public (docs/reference/OPERATIONS-DETAILS.md).
  */
 import type * as OpenTelemetry from '@opentelemetry/api';
 import { HearsayError } from '../../../crdts/errors/error.ts';

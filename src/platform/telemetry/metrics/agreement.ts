@@ -1,4 +1,8 @@
-/** The metrics of agreement. A scrape has them only while agreement is on. */
+/**
+ * The metrics of agreement. A scrape has them only while agreement is on.
+ *
+ * Their names, labels and label values are public (src/platform/telemetry/metrics.ts).
+ */
 import { TABLE_BYTES_MAX } from '../../../core/protocol/agreement.ts';
 import { counter, gauge, type Metric, type Read } from './metric.ts';
 import type { Observed, ObservedAgreement } from './observed.ts';

@@ -1,4 +1,8 @@
-/** The metrics of change feeds. Every member reports every feed. The limit on feeds bounds the label. */
+/**
+ * The metrics of change feeds. Every member reports every feed. The limit on feeds bounds the label.
+ *
+ * Their names, labels and label values are public (src/platform/telemetry/metrics.ts).
+ */
 import { gauge, type Metric, type Read } from './metric.ts';
 import type { ObservedFeed } from './observed.ts';
 

@@ -1,4 +1,8 @@
-/** The metrics of discovery, connection attempts and the HTTP API. */
+/**
+ * The metrics of discovery, connection attempts and the HTTP API.
+ *
+ * Their names, labels and label values are public (src/platform/telemetry/metrics.ts).
+ */
 import { counter, gauge, histogram, type Metric } from './metric.ts';
 import { byCode, countBy, countsAs, split } from './samples.ts';
 

@@ -1,4 +1,10 @@
-/** The metrics of anti-entropy, integrity checks, tombstones and expiry. */
+/**
+ * The metrics of anti-entropy, integrity checks, tombstones and expiry.
+ *
+ * Their names, labels and label values are public (src/platform/telemetry/metrics.ts). Some keep an older word:
+ * `ghosts` are tombstones, and `residue` is causal context. A string such as `guard: alarm` must equal the name under
+ * which the replica counts that event. A name that nothing counts reads as 0, without an error.
+ */
 import { counter, gauge, type Metric } from './metric.ts';
 import { count, counted } from './samples.ts';
 

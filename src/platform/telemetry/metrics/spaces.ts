@@ -1,4 +1,9 @@
-/** The metrics of named spaces. A scrape has them only once spaces are enabled. No label holds a space's name. */
+/**
+ * The metrics of named spaces. A scrape has them only once spaces are enabled. No label holds a space's name.
+ *
+ * Their names, labels and label values are public (src/platform/telemetry/metrics.ts). A string such as `copy: erased`
+ * must equal the name under which the spaces count that event. A name that nothing counts reads as 0, without an error.
+ */
 import { counter, gauge, type Metric, type Read, type Sample } from './metric.ts';
 import type { Observed, ObservedSpaces } from './observed.ts';
 import { countBy, countedWith } from './samples.ts';

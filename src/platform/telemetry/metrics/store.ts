@@ -1,4 +1,8 @@
-/** The metrics of the node itself: its state, its writes and reads, and its disk. */
+/**
+ * The metrics of the node itself: its state, its writes and reads, and its disk.
+ *
+ * Their names, labels and label values are public (src/platform/telemetry/metrics.ts).
+ */
 import { counter, gauge, histogram, type Metric } from './metric.ts';
 import { alone, countsAs, oneOf, split } from './samples.ts';
 
