@@ -68,7 +68,10 @@ export class Handshake {
   }
 }
 
-/** Why a handshake failed. */
+/**
+ * Why a handshake failed. These names are sent to peers as close codes, and become error codes, so they must not
+ * change.
+ */
 export type HandshakeCode =
   /** The peer has a different key, or the token is not from its cluster. */
   | 'WrongKey'

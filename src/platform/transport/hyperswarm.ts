@@ -73,7 +73,7 @@ export interface Swarm {
 /** The timeout for withdrawing the announcement, which expires by itself anyway. */
 const WITHDRAW_MS = 2_000;
 
-/** Derives the 32-byte topic from the secret. */
+/** Derives the 32-byte topic from the secret. Nodes of different releases meet only if this does not change. */
 export const topicOf = (secret: Uint8Array): Uint8Array => derive(secret, 'hearsay hyperswarm 1', 32);
 
 /** Joins the topic and announces this node. Throws `DependencyMissing` if the package cannot be loaded. */

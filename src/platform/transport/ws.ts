@@ -59,7 +59,7 @@ export interface SyncServerOptions {
   readonly bufferBytesMax?: number | undefined;
 }
 
-/** Why incoming traffic was rejected. */
+/** Why incoming traffic was rejected. These names are public, as label values of `hearsay_port_refused_total`. */
 export type Refusal =
   /** The input was not HTTP, or the request timed out. */
   | 'garbage'
