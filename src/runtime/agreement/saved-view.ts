@@ -6,6 +6,9 @@
  *
  * Changes are collected and saved a few times a second, so a step adds no commit to the store. A local read first saves
  * what is collected and waits for the commit. A restart therefore never shows a reader an older view than before.
+ *
+ * A *row* is an agreed key, a lease or a job. The *head* is the rest of the view, as src/core/agreement/view.ts encodes
+ * it. Backups hold these keys and values as they are (agreement-view.ts), so later releases must still read them.
  */
 import { crc32 } from 'node:zlib';
 import { Reader, refuseUnless, Writer } from '../../../crdts/encoding/bytes.ts';

@@ -1,9 +1,10 @@
 /**
  * Deletes the agreed keys, leases and jobs of deleted spaces.
  *
- * It keeps no state of its own. A space's holders store its deletion row forever, and each of them compares those rows
- * with its view of the table, again and again. So the rows go also if the deleting member crashes, if the voters are
- * down at the time, or if a member that has not heard of the deletion adds more.
+ * It keeps no state of its own. A space's holders record its deletion forever (src/core/spaces/directory.ts), and each
+ * of them compares the deleted spaces with its view of the agreement table, again and again. So a space's rows leave
+ * the table also if the deleting member crashes, if the voters are down at the time, or if a member that has not heard
+ * of the deletion adds more.
  */
 import { setMaxListeners } from 'node:events';
 import { HearsayError } from '../../../crdts/errors/error.ts';
