@@ -8,6 +8,10 @@
  *       └─ otherwise, eight at a time           ──▶ borrowed, read from a snapshot, and returned
  *
  * So the member needs room for eight spaces besides its own.
+ *
+ * A *row* is a space's entry in the *directory* of a member's spaces (src/core/spaces/directory.ts), and its *digest*
+ * is a hash of the copy's state. To *borrow* a space is to bring a local copy up to date from a read quorum, and to
+ * keep it until `release`.
  */
 import type { HearsayError } from '../../../crdts/errors/error.ts';
 import type { ClusterSource } from '../spaces/contract.ts';

@@ -1,6 +1,8 @@
 /**
  * Builds one store from the chains of several members. The newest chain becomes the store. Each other one is restored beside
  * it, merged (merge.ts) and removed, so the disk needs room for the result and for one member's data.
+ *
+ * A *chain* is a full backup and the incremental ones after it. cluster-plan.ts lists the chains to use.
  */
 import { Engine } from '../../../crdts/engine/engine.ts';
 import { MemoryStore } from '../../../crdts/ordered/memory.ts';

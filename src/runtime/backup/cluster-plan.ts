@@ -1,4 +1,9 @@
-/** Works out what the restore of a lost cluster would do (src/api/store/restore-cluster.ts). It changes nothing. */
+/**
+ * Works out what the restore of a lost cluster would do (src/api/store/restore-cluster.ts). It changes nothing.
+ *
+ * A *chain* is a member's full backup and the incremental ones after it. catalog.ts chooses one per member, and
+ * format.ts in this folder describes their headers. A member is *unheard* if a backup may lack some of its writes.
+ */
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import { isCurrent, type MemberEntry, mergeEntries } from '../../core/cluster/membership.ts';
 import type { UnheardMember } from '../../core/replica/members/freshness.ts';

@@ -9,6 +9,9 @@
  *
  * A losing file follows the winner. Its last item repeats the first, with `isLoser` in the value. An earlier release
  * takes that for an upload that never ends, and imports the winner alone.
+ *
+ * src/core/protocol/files.ts defines a file's *description*, *contents* and hashes. A *losing* file is a concurrent
+ * value of the key that is not the winner. These items are a public format (docs/reference/FORMATS.md).
  */
 import type { Engine } from '../../../crdts/engine/engine.ts';
 import { HearsayError, hasCode } from '../../../crdts/errors/error.ts';

@@ -4,6 +4,8 @@
  *     records, the dot index, spaces     corruption is reported to the reader (src/core/inspect/readable.ts)
  *     clocks, members, other metadata    unreadable entries count as absent, so the records stay accessible
  *     the node's identity                if it is lost, a placeholder is used
+ *
+ * The letters in this file are the first letters of stored keys, which src/core/sync/key-spaces.ts lists.
  */
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { Key, OrderedStore } from '../../../crdts/ordered/store.ts';

@@ -1,4 +1,9 @@
-/** Rebuilds one key space, the default space or a copy of a space, from the pieces of a backup. */
+/**
+ * Rebuilds one key space, the default space or a copy of a space, from the pieces of a backup.
+ *
+ * src/runtime/backup/format.ts defines the *pieces*, and pieces.ts explains how `alive` conveys the deletes of an
+ * incremental backup.
+ */
 import { Clock } from '../../../crdts/causality/clock.ts';
 import { Engine } from '../../../crdts/engine/engine.ts';
 import { HearsayError } from '../../../crdts/errors/error.ts';

@@ -2,6 +2,10 @@
  * The pieces of a backup that has spaces: of a member with all its local copies, or of one space.
  *
  * Each space is written whole, after the default space. No space is loaded: its keys are read from the snapshot.
+ *
+ * src/runtime/backup/format.ts defines the *pieces*. A null in place of a piece lets the caller pause. A *row* is a
+ * space's entry in the *directory* of a member's spaces (src/core/spaces/directory.ts). The *sums* tell which spaces
+ * have changed since an earlier backup (space-sums.ts).
  */
 import { Engine } from '../../../crdts/engine/engine.ts';
 import { HearsayError } from '../../../crdts/errors/error.ts';

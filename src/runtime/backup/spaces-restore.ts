@@ -1,6 +1,9 @@
 /**
  * Restores the spaces of a backup. They become guest copies: the store gets directory rows, but no settings and no
  * holder lists. So it counts for no quorum, and hands its copies to the holders once it learns of any.
+ *
+ * src/core/spaces/directory.ts describes the directory and its *rows*. A *deletion row* records that a space was
+ * deleted. space-sums.ts explains which spaces an incremental backup replaces.
  */
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { OrderedStore } from '../../../crdts/ordered/store.ts';
@@ -13,7 +16,7 @@ import type { BackupClocks, BackupHeader, BackupPiece } from './format.ts';
 import { Refill } from './refill.ts';
 import { SpaceSums } from './space-sums.ts';
 
-/** The i-th of n shares, counted from 1. */
+/** The i-th of n parts of the spaces, counted from 1. It has the slots whose number modulo n is i − 1. */
 export type Part = readonly [i: number, n: number];
 
 export class SpacesBuilding {

@@ -3,6 +3,9 @@
  *
  * A space's name is stored three times: in both entries of its row, and in its copy. Any one is enough to keep it.
  * Corrupt holder lists and settings are dropped, because peers resend them.
+ *
+ * A *row* is a space's entry in the *directory* of a member's spaces (src/core/spaces/directory.ts). Its two entries
+ * are the keys `D` and `Pi` of src/core/spaces/keys.ts, which explains all the letters in this file.
  */
 import { Engine } from '../../../crdts/engine/engine.ts';
 import { HearsayError } from '../../../crdts/errors/error.ts';

@@ -16,6 +16,7 @@ import { renamePath } from '../../../platform/storage/held-files.ts';
 import { messageOf } from '../../../platform/storage/refusals.ts';
 import type { Logger } from '../../node/logger.ts';
 
+/** The contents of `backup-disk.json`. The field names are stored. */
 interface Location {
   readonly dir: string;
   readonly mountPoint: string;

@@ -6,6 +6,9 @@
  *
  * A year of hourly backups is more than `BACKUPS_MAX` files. The oldest chains then keep only their full backup, which
  * leaves one a day. The sequence numbers still tell how many intervals lie between two of those.
+ *
+ * A *chain* is a full backup and the incremental ones after it (backup-directory.ts). The *interval* is `everyMs`, the
+ * time between two scheduled backups.
  */
 import { BACKUPS_MAX, type BackupsConfig } from '../../options/backups.ts';
 
