@@ -4,6 +4,9 @@
  *
  * Invariant: once a try may have been executed, the only possible error is `OutcomeUnknown`. Every other error means
  * that the operation was not executed and never will be. Reads change nothing, so they are never in doubt.
+ *
+ * The *table* is the agreement table, and a *try* is one request to it. src/core/protocol/agreement.ts defines `since`
+ * and says what each type of answer proves about a try.
  */
 import { hasCode, HearsayError } from '../../../crdts/errors/error.ts';
 import type { Answer, Operation, Outcome } from '../../core/protocol/agreement.ts';

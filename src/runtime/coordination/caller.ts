@@ -3,6 +3,8 @@
  *
  * Closing has two stages. First all calls and waits abort, and holders are told to stop. Releases and acknowledgements
  * then get a short time to finish, so that others need not wait for a timeout.
+ *
+ * A *holder* here is the code that holds a lease or a claim (hold.ts). src/platform/system/task.ts defines *tasks*.
  */
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { AgreedRow, RowKind, RowRange } from '../../core/protocol/agreement.ts';

@@ -1,4 +1,9 @@
-/** Keeps one range of a leaf's view current, through one member after another, until it is stopped. */
+/**
+ * Keeps one range of a leaf's view current, through one member after another, until it is stopped.
+ *
+ * A *range* selects rows of the agreement table (`RowRange`), and views.ts stores the rows that arrive. A member *lags*
+ * if its rows are older than those that the leaf already has.
+ */
 import { HearsayError, hasCode } from '../../../../crdts/errors/error.ts';
 import { Rows } from '../../../core/agreement/table-rows.ts';
 import { TABLE_BYTES_MAX } from '../../../core/protocol/agreement.ts';
