@@ -8,6 +8,9 @@
  *
  * A walk must reach the end of its space, because a newer write may have replaced an older one. At the pace of a consumer
  * that is slower than the writers, it never would. So the busy spaces of the first backlog are *read ahead*.
+ *
+ * src/runtime/feed/session.ts defines *session* and *walk*. A space is *busy* if a write was reported while it waited
+ * to be read. To read ahead is to go on reading although the outbox (src/runtime/feed/outbox.ts) is full.
  */
 import type { Found } from './finder.ts';
 import type { Outbox } from './outbox.ts';

@@ -7,6 +7,9 @@
  * - ⚑ feed-read: a copy first catches up with a read quorum, unless it is known to have all that was delivered.
  *
  * A state that a quorum of directories has reported meets both. It is read from the store, and no space is loaded.
+ *
+ * A *mark* says how far a space has been delivered, and its *witness* is a clock that covers all that was delivered
+ * (src/core/feed/marks.ts). src/runtime/feed/finder.ts defines *directory*, *digest* and *sum*.
  */
 import type { Clock } from '../../../crdts/causality/clock.ts';
 import { Engine } from '../../../crdts/engine/engine.ts';
@@ -20,6 +23,7 @@ import { ask, type FeedMember, type FeedReplica, sleep } from './member.ts';
 
 type Wanted = Omit<PageRequest, 'recordsMax'>;
 
+/** Its field names are sent to members of other releases (src/runtime/feed/tunnel.ts), so they must not change. */
 export interface ReadRequest extends Wanted {
   readonly space: string;
   /** Whether a quorum may have more than the holder. An earlier session may even have delivered that. */

@@ -1,4 +1,8 @@
-/** The members that a session reads from: its own, and a tunnel to each connected one. */
+/**
+ * The members that a session reads from: its own, and a tunnel to each connected one.
+ *
+ * src/runtime/feed/session.ts describes a *session*, and src/runtime/feed/tunnel.ts the messages of these tunnels.
+ */
 import { encodeUtf8 } from '../../../crdts/encoding/bytes.ts';
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import { backoffMs } from '../../core/cluster/backoff.ts';

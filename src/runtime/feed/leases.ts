@@ -1,6 +1,8 @@
 /**
  * Makes a feed exclusive. The sessions on one member take turns here. Across members, a session also holds a lease from the
  * voters. The only member of a cluster needs none, so a single server works without agreement.
+ *
+ * The lease's name, `hearsay:feed:NAME`, must not change, or members of different releases could both run one feed.
  */
 import { hasCode, HearsayError } from '../../../crdts/errors/error.ts';
 import { abortWith, unlessAborted } from '../../platform/system/abort.ts';

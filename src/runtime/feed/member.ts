@@ -1,4 +1,10 @@
-/** What feeds need from the member that runs them. src/api/store/features/feeds.ts implements it, and so does the simulator. */
+/**
+ * What feeds need from the member that runs them. src/api/store/features/feeds.ts implements it, and so does the
+ * simulator.
+ *
+ * src/runtime/feed/session.ts defines the terms of feeds, such as *mark*. A *page* here is a result page: the changes
+ * from one read of one space.
+ */
 import type { Clock } from '../../../crdts/causality/clock.ts';
 import type { Edit, Engine } from '../../../crdts/engine/engine.ts';
 import type { Now } from '../../core/protocol/terms.ts';

@@ -1,6 +1,9 @@
 /**
  * The text of `batch.position`. The marks of 100,000 spaces do not fit one, so it names what the cluster has stored, and
  * carries only the marks that were delivered since.
+ *
+ * src/core/feed/marks.ts defines *mark*, *head* and *generation*. Consumers store this text and pass it to later
+ * releases, which must still decode it.
  */
 import { hasCode, HearsayError } from '../../../crdts/errors/error.ts';
 import { isSpaceName } from '../../core/cluster/space-name.ts';

@@ -4,6 +4,9 @@
  *
  * Invariant: a slot's sum is the XOR of its marks' digests, and of the digests that its other spaces had when it was last
  * listed. If the holders report that sum, none of its spaces has changed.
+ *
+ * src/core/feed/marks.ts defines a *mark* and the stored records. src/runtime/feed/finder.ts defines *digest* and
+ * *sum*, and what it means to *list* a slot.
  */
 import type { Edit, Engine } from '../../../crdts/engine/engine.ts';
 import type { Path } from '../../../crdts/encoding/path.ts';
