@@ -5,6 +5,9 @@
  * deleted files stay on disk until the sweeper frees them. This table has the blobs that each user has begun on this
  * member and that are not freed yet. It is in memory, and is empty after a restart. Like the quota, the limit applies
  * to each space separately.
+ *
+ * src/core/protocol/files.ts defines a file's *description* and *contents*, and src/runtime/files/records.ts the states
+ * of a blob.
  */
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { Path } from '../../../crdts/encoding/path.ts';

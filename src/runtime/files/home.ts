@@ -1,4 +1,9 @@
-/** What the contents of files and their sweeper need to know about the space that they are in. */
+/**
+ * What the contents of files and their sweeper need to know about the space that they are in.
+ *
+ * src/runtime/files/records.ts defines a blob's *owner*, and src/runtime/files/sweeper.ts says which member may free a
+ * blob. copy-files.ts implements `FileHome` for a named space.
+ */
 import type { Path } from '../../../crdts/encoding/path.ts';
 import { type RecoveryWindow, windowIn } from '../../core/cluster/recovery-window.ts';
 import type { Node } from '../node/node.ts';

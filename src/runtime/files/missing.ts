@@ -3,6 +3,8 @@
  * resent the description after a restore from a backup, or a program has copied it to another key.
  *
  * An unfinished upload is never among them, because its description is written last.
+ *
+ * src/core/protocol/files.ts defines a file's *description* and *contents*.
  */
 import { Engine, PATHS_END } from '../../../crdts/engine/engine.ts';
 import { endOfPrefix, parsePath, SYSTEM } from '../../../crdts/encoding/path.ts';

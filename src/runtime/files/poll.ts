@@ -15,7 +15,10 @@ import type { Node } from '../node/node.ts';
 import type { MemberSpaces } from '../spaces/member-spaces.ts';
 import { HEADERS } from './records.ts';
 
-/** In the order in which they override each other. */
+/**
+ * In the order in which they override each other. A vote is sent as its index in this list, so the order must not
+ * change.
+ */
 const VOTES = ['absent', 'unused', 'needed'] as const;
 export type Vote = (typeof VOTES)[number];
 

@@ -18,6 +18,10 @@
  * chunk is complete. A blob becomes `committed` in the batch that writes its description, by the very next event.
  * A restore writes both again in the same way. The exception is a blob that a device has returned: its description was
  * there first, so its header names that event.
+ *
+ * src/core/protocol/files.ts defines a file's *description*, its *hash list*, and how a device *returns* contents. The
+ * paths, the hash in `blobsOf`, and the field names and states of `Header` are stored and replicated, so they must not
+ * change.
  */
 import { createHash } from 'node:crypto';
 import { type Dot, parseActor } from '../../../crdts/causality/dot.ts';

@@ -3,6 +3,9 @@
  *
  * Wall clocks decide only when an unfinished upload is discarded, and how long contents are kept for an undo. At worst,
  * that upload starts again, or that undo fails.
+ *
+ * src/runtime/files/records.ts defines a blob's *header* and states. A key *describes* a blob if one of its values is
+ * the description of that file (src/core/protocol/files.ts).
  */
 import type { Dot } from '../../../crdts/causality/dot.ts';
 import type { Engine } from '../../../crdts/engine/engine.ts';

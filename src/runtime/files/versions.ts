@@ -5,6 +5,8 @@
  * therefore names the files that its device had seen. It replaces those, and the others stay as concurrent values.
  *
  *     the key has A      Ann, offline: put B, replaces A      Bob: put C, replaces A      Ann connects: C and B
+ *
+ * A *description* is the register value that stands for a file (src/core/protocol/files.ts).
  */
 import type { Edit } from '../../../crdts/engine/engine.ts';
 import { HearsayError } from '../../../crdts/errors/error.ts';
