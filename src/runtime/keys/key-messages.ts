@@ -1,6 +1,10 @@
 /**
  * The messages of a key rotation between members: JSON in the notices of a sealed connection. They never reach the
  * replica. What a peer sends is checked here, and no error quotes it, because it may hold a key.
+ *
+ * The field names are sent to members of other releases, so they must not change. That includes those of `Step`, `Ring`
+ * and `UsesPage`. src/core/cluster/key-rotation.ts defines *ring*, *step* and the coordinator, and sealed.ts a
+ * *notice*.
  */
 import { decodeUtf8, encodeUtf8 } from '../../../crdts/encoding/bytes.ts';
 import { type RankedKey, RING_KEYS_MAX, type Ring, type Step } from '../../core/cluster/key-rotation.ts';

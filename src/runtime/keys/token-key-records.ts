@@ -3,6 +3,8 @@
  *
  * A token that an earlier release has listed has no record. It gets one when the keys change, with all keys held until
  * then: members sync only under a shared key, so it cannot be of a later one.
+ *
+ * A *listed* token is one in the cluster's list of tokens (src/core/cluster/tokens.ts).
  */
 import type { Edit } from '../../../crdts/engine/engine.ts';
 import { addTokenKeys, endKeys, keysOfToken, lacksKeyOf } from '../../core/cluster/token-keys.ts';

@@ -3,6 +3,10 @@
  * operator thereby learns whom retiring would lock out.
  *
  * It is kept in memory. Only that a listed token was seen with the new key outlasts a restart (token-key-records.ts).
+ *
+ * The *switch* is the step `use` of a key rotation (src/core/cluster/key-rotation.ts). A *listed* token is one in the
+ * cluster's list of tokens (src/core/cluster/tokens.ts). `TokenUse` and `UsesPage` are sent to other members as JSON
+ * (key-messages.ts), so their field names must not change.
  */
 import type { Revocable } from '../../core/cluster/revocations.ts';
 import type { ListedToken } from '../../core/cluster/tokens.ts';
