@@ -34,12 +34,14 @@ export class ChannelServer {
   #accept(channel: Connection, query: string): void {
     const server = this.#serverFor(`?${query}`);
     if (server === undefined) return channel.close('Refused', 'This member does not serve that kind of channel.');
-    // It costs little and has its own limit. Counted here, it would halve the number of devices with a space.
+    // A device with named spaces keeps this channel open to hear of lost rights (doubt-server.ts). It costs little and
+    // has its own limit. Counted here, it would halve the number of such devices that the member can serve.
     if (query === DOUBT_QUERY) return server.accept(channel);
     const refuse = (): void => channel.close('Overloaded', `The member has ${this.#room.limit} channels open.`);
     const claim = this.#room.claim(userOf(provenOf(channel)?.grant), refuse);
     if (!claim.take()) return refuse();
-    // The server replaces its callbacks as it goes, so it gets an end of its own.
+    // The server replaces the callbacks of its connection, so it gets a wrapper. The `onClose` of the channel itself
+    // must stay, because it releases the claim.
     const end: Connection = {
       ...channel,
       get bufferedBytes() {

@@ -22,6 +22,7 @@ const BUSY_LAG_MS = 1_000;
  */
 export type Lacking = Readonly<Record<string, readonly (readonly [actor: Actor, from: number, to: number])[] | null>>;
 
+/** It is stored as JSON under `KEY`, so the names of its fields and the shape of `Lacking` must not change. */
 interface Contact {
   readonly metMs?: number | undefined;
   readonly savedOn: readonly string[];

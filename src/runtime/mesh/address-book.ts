@@ -19,7 +19,10 @@ export const ADDRESSES_MAX = 16;
  */
 export const WRONG_ADDRESS_MS = 5 * 60_000;
 
-/** In dialling order: announcements are current, join URLs are deliberate, and member lists may be stale. */
+/**
+ * In dialling order: announcements (`sighting`) are current, join URLs are deliberate, and member lists may be stale.
+ * These names are public, as `TargetStatus.sources` (target.ts).
+ */
 const SOURCES = ['sighting', 'join', 'member'] as const;
 
 export type AddressSource = (typeof SOURCES)[number];

@@ -4,6 +4,9 @@
  * A key is *contested* if both spaces have it and either has a deadline, because that would end the data of both. Its records are
  * conflicts. A large key takes several steps, and any step can be interrupted. So a *note* in the target says that its data under
  * a key is the start of this move. The note is written before the key's first record, and removed after its last.
+ *
+ * A move copies keys from the *source* space to the *target* space. The note is stored at the path of a receipt
+ * (plan.ts). A later release may resume the move, so that path must not change.
  */
 import { deadlineOf } from '../../../crdts/deadlines/deadline.ts';
 import { DeadlineHost } from '../../../crdts/deadlines/deadline-host.ts';

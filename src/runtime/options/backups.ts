@@ -27,7 +27,10 @@ export interface BackupsConfig {
 export const BACKUPS_MAX = 5_000;
 /** A stop waits this long for its backup. `docker stop` allows 10 s by default, and the files in ops/ allow 20 s. */
 export const LAST_BACKUP_MS = 8_000;
-/** With one full backup left of each old chain, this many intervals fit `BACKUPS_MAX`. */
+/**
+ * The largest `keepMs`, in multiples of `everyMs`. A *chain* is a full backup and the incremental ones after it. Old
+ * chains keep only their full backup (src/runtime/backup/history/retention.ts), so this many fit `BACKUPS_MAX`.
+ */
 const INTERVALS_MAX = 100_000;
 const HOUR_MS = 3_600_000;
 

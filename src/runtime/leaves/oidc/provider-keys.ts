@@ -101,7 +101,10 @@ export class ProviderKeys {
     this.#error = message;
   }
 
-  /** Keys that were saved for another provider must not be trusted. */
+  /**
+   * Identifies the provider in the saved file, because keys that were saved for another provider must not be trusted.
+   * If this text or the fields of that file change, an upgraded member loses its saved keys.
+   */
   get #source(): string {
     return JSON.stringify([this.options.issuer, this.options.jwksUrl]);
   }
