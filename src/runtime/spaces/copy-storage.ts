@@ -1,4 +1,9 @@
-/** The `Storage` of one loaded copy: its buffered view of the member's storage, committed through the driver. */
+/**
+ * The `Storage` of one loaded copy: its buffered view of the member's storage, committed through the driver.
+ *
+ * A copy is *loaded* while a replica runs on it. The driver (driver.ts) runs the state machine that loads copies, and
+ * src/core/spaces/contract.ts describes the `CopyParts` that each copy gets from it.
+ */
 import type { HearsayError } from '../../../crdts/errors/error.ts';
 import type { RowAccess } from '../../../crdts/rows/row-access.ts';
 import type { Key, RangeOptions } from '../../../crdts/ordered/store.ts';

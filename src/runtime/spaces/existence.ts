@@ -1,4 +1,9 @@
-/** Finds out whether a space has data or was deleted, without loading it. */
+/**
+ * Finds out whether a space has data or was deleted, without loading it.
+ *
+ * It reads the *directory*, in which a member has one *row* for each space that it stores or knows to be deleted
+ * (docs/internals/SPACES.md).
+ */
 import { hasCode } from '../../../crdts/errors/error.ts';
 import type { QuorumRows } from '../../core/spaces/quorum-reads.ts';
 import type { MemberSpaces } from './member-spaces.ts';
@@ -18,7 +23,8 @@ export async function existenceOf(spaces: MemberSpaces, name: string): Promise<'
   if (isDeletedHere(spaces, name)) return 'deleted';
   if (driver.machine.isServing(name)) return spaces.has(name) ? 'present' : 'absent';
   try {
-    // Rows are in byte order, so the page after the name's beginning nearly always has it.
+    // `readRows` returns the rows after a name, in byte order. Starting from the name without its last character, the
+    // first result page nearly always has the row.
     let after: string | null = Array.from(name).slice(0, -1).join('');
     while (after !== null && Buffer.compare(Buffer.from(after), Buffer.from(name)) < 0) {
       const from: string = after;

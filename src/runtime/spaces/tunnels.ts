@@ -16,6 +16,7 @@ export type TunnelKind = 'http' | 'leaf' | 'deleted' | 'files' | 'file-poll' | '
 
 export type AcceptTunnel = (channel: Channel, header: Uint8Array) => void;
 
+/** A kind's index is transmitted as the first byte of the header. Add new kinds at the end, and remove none. */
 const KINDS: readonly TunnelKind[] = ['http', 'leaf', 'deleted', 'files', 'file-poll', 'feed', 'history', 'changes'];
 
 export const headerOf = (kind: TunnelKind, header: Uint8Array): Uint8Array =>

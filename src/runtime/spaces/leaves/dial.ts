@@ -66,7 +66,8 @@ export function spaceDial(dial: DialOnce, { begin, listed, ended }: SpaceDialPar
       waiting = inner;
       inner.onProgress = () => outer?.onProgress?.();
       inner.onClose = (...ending) => {
-        // A member of an earlier release only refuses.
+        // A member of an earlier release closes with `NotPermitted` without sending the rights first. That counts as a
+        // message which grants no access.
         const isBareRefusal = !isOver && access === null && ending[0] === 'NotPermitted';
         if (outer === undefined) return fail((isBareRefusal && preamble.allowed(NO_ACCESS)) || ending);
         outer.onClose(...ending);

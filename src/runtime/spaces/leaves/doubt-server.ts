@@ -15,7 +15,7 @@ import { CONNECTIONS_DEFAULT } from './server.ts';
 export function doubtServer(node: Node, rights: SpaceRights, config: Config): FeatureServer {
   const byUser = new Map<string | undefined, Map<Connection, Grant | null>>();
   rights.onDoubt = (user) =>
-    // The call comes from within the replica.
+    // The call comes from within the replica, so the channels are closed only after it has returned.
     queueMicrotask(() => {
       for (const channel of byUser.get(user)?.keys() ?? [])
         channel.close(ASK_AGAIN, "The user's rights may have changed.");

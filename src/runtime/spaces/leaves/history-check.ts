@@ -105,7 +105,8 @@ export class HistoryCheck {
       };
       tunnel.onClose = (code) => {
         clearTimeout(timer);
-        // A holder of 0.5.0 or earlier refuses the tunnel. A removal must still erase then.
+        // A holder of 0.5.0 or earlier refuses the tunnel. It counts as having the events, because a leaf whose user
+        // has lost the right must still erase its copy.
         if (code === 'Refused') resolve(true);
         else reject(unanswered);
       };

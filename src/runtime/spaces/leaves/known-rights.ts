@@ -18,12 +18,15 @@ import { containsAccess, grantIn, grantWith, type SpaceAccess } from '../../../c
 import { decodeAccess, encodeAccess } from '../../../core/protocol/space-preamble.ts';
 import type { Node } from '../../node/node.ts';
 
-/** The member's latest message about the leaf's rights. */
+/** The stored key of the member's latest message about the leaf's rights. Later releases must read it. */
 const ACCESS_KEY = 'h\0\0m';
 
 const UNKNOWN = { read: [''], write: [''] };
 
-/** Only `authorize` takes away what it has granted. A member that sends this was started without it. */
+/**
+ * Only `authorize` takes away what it has granted. A refusal that does not come from `authorize` (`isFromApp` is false)
+ * means that the member was started without that function, so the leaf ignores it.
+ */
 const isIgnored = (access: SpaceAccess, known: SpaceAccess | null): boolean =>
   known?.isFromApp === true && !access.isFromApp && access.read.length === 0;
 

@@ -14,7 +14,10 @@ import { BUFFER_BYTES_MAX, type Connection } from '../../../platform/transport/c
 /** A tunnel adds a header to each message, which must still fit the link between the members. */
 const RELAYED_BYTES_MAX = FRAME_BYTES_MAX + 512;
 
-/** A leaf that a member has authenticated. It is also the header of a tunnel. */
+/**
+ * A leaf that a member has authenticated. It is sent as JSON in the header of a tunnel, to a member that may run
+ * another release. So the names of its fields, and those of `Grant`, must not change.
+ */
 export interface Visitor {
   readonly space: string;
   readonly address: string;

@@ -10,7 +10,7 @@ import { idle } from '../../../platform/system/timers.ts';
 import type { Mesh } from '../../mesh/mesh.ts';
 import type { Node } from '../../node/node.ts';
 
-/** The latest list. */
+/** The stored key of the latest list, which is kept as the message that brought it. Later releases must read it. */
 const MEMBERS_KEY = 'h\0\0k';
 
 /** The holders get this head start, because a direct link is better than a relayed one. */

@@ -1,6 +1,7 @@
 /**
  * A system record which says that this cluster uses `authorize`. A member that was started without the function finds it,
- * and then cannot decide a user's right. Otherwise it would refuse for good, and devices would withhold their writes.
+ * and then reports that it cannot decide a user's right. Without the record, it would refuse the user for good, and
+ * devices would withhold their writes.
  *
  * Members that have the function renew the record. So it expires a week after the last of them has stopped.
  */
@@ -11,7 +12,10 @@ import { setRegister } from '../../../../crdts/types/register.ts';
 import { REVOKED } from '../../../core/cluster/revocations.ts';
 import type { Node } from '../../node/node.ts';
 
-/** A token id is hexadecimal, so it cannot collide with this path. */
+/**
+ * The path is stored and replicated, so it must not change. It shares its prefix with the revocations of tokens
+ * (revocations.ts). A token id is hexadecimal, so it cannot collide with this path.
+ */
 const MARKER: Path = `${REVOKED}app`;
 
 const DAY_MS = 86_400_000;

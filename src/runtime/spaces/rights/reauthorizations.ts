@@ -16,7 +16,10 @@ import type { Node } from '../../node/node.ts';
 import type { Write } from '../../node/write.ts';
 import type { ReauthorizeOptions } from './authorize.ts';
 
-/** Followed by the user, a line feed and the space. Neither contains a control character, and empty means all. */
+/**
+ * Followed by the user, a line feed and the space. Neither contains a control character, and empty means all. The paths
+ * are stored, and members of other releases read them, so this format must not change.
+ */
 const ASK: Path = `${REVOKED}ask:`;
 
 /** The longest time for which an answer may be cached. */
