@@ -1,6 +1,9 @@
 /**
  * A simulated client: the `Gateway` and the `Environment` below the real keys, locks and queues. It has a computer of
  * its own, and an unreliable connection to one member at a time.
+ *
+ * A *try* is one submission of a request, which the real code may repeat. src/runtime/coordination/gateway.ts describes
+ * the two interfaces.
  */
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { Coordinating } from '../../runtime/coordination/coordination.ts';

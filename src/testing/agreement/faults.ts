@@ -4,6 +4,9 @@
  * They stay within what docs/backend/AGREEMENT.md promises. Only one member ever runs from a copy of its disk, and
  * then there are at least three voters. One member, the anchor, keeps its disk and takes part in every bootstrap and
  * recovery, so that there are no islands.
+ *
+ * *Islands* are groups of members that have bootstrapped separately. docs/internals/AGREEMENT.md explains bootstraps,
+ * recoveries and `trustDisks`, and world.ts has the `pace`.
  */
 import { EPOCH_REVISIONS } from '../../core/agreement/terms.ts';
 import { failure } from '../kit/failure.ts';
@@ -74,7 +77,7 @@ export class Faults {
     world.network.delayMs = random.pick(world.isWan ? [20, 80, 200] : [1, 4, 20]);
   }
 
-  /** Founds the table, in some runs by several `init`s at once and among faults. */
+  /** Bootstraps agreement, in some runs by several `init`s at once and among faults. */
   async found(): Promise<void> {
     const world = this.#world;
     await world.sleep(300 * world.pace);

@@ -2,6 +2,10 @@
  * Scenarios that lead the cluster into the situation that one rule exists for. Random faults reach most of them too,
  * but rarely. The seed still decides delays, elections and clock rates. Most scenarios assert nothing themselves: the
  * ledger checks every answer and view.
+ *
+ * The rules are those named `agreed-…` in docs/internals/RULES.md, and docs/internals/AGREEMENT.md defines the terms. A
+ * scenario's name is a public profile (simulate.ts). test/support/mutants/agreement-mutants.ts names scenarios that
+ * must fail without a rule, so a changed scenario must still reach its situation.
  */
 import type { AgreementStatus } from '../../core/agreement/contract.ts';
 import { type Operation, VALUE_BYTES_MAX } from '../../core/protocol/agreement.ts';

@@ -1,4 +1,8 @@
-/** Scenarios for what locks and queues promise beyond safety: room, order, punctuality, and no needless dead letters. */
+/**
+ * Scenarios for what locks and queues promise beyond safety: room, order, punctuality, and no needless dead letters.
+ *
+ * They follow the conventions of scenarios.ts.
+ */
 import { coordinate } from '../../runtime/coordination/coordination.ts';
 import type { JobRow, Operation } from '../../core/protocol/agreement.ts';
 import type { Handles } from './client.ts';
@@ -20,7 +24,10 @@ const claim = (name: string, ttlMs = 60_000): Operation => ({ type: 'claim', nam
 const jobsOf = (world: World, name: string): JobRow[] =>
   (world.members[0]?.machine?.rows({ kind: 'job', name }) ?? []) as JobRow[];
 
-/** Restarts the leader, and waits until the next one has named its new run. */
+/**
+ * Restarts the leader, and waits until the next leader has put the new run of that voter into the head of the table
+ * (docs/internals/AGREEMENT.md). Until then, the voter does not count towards a majority.
+ */
 async function restartLeader(world: World): Promise<void> {
   world.restart(world.leader() ?? world.random.pick(world.members));
   await world.mustServe(5_000, "after the leader's restart");

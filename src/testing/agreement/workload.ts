@@ -1,4 +1,9 @@
-/** Clients that use the real keys, locks and queues, and the checks of what those promise to a user. */
+/**
+ * Clients that use the real keys, locks and queues, and the checks of what those promise to a user.
+ *
+ * A *holder* here is a client that has a lock or has claimed a job, and its *grant* is that lease or claim. ledger.ts
+ * explains revisions and epochs.
+ */
 import { hasCode } from '../../../crdts/errors/error.ts';
 import { decodeValue } from '../../../crdts/types/register.ts';
 import { coordinate, type HeldLock } from '../../runtime/coordination/coordination.ts';
@@ -286,6 +291,7 @@ export class Workload {
     for (const holder of this.#holders) {
       const row = rows.get(holder.name);
       const token = row === undefined || row.kind === 'key' ? 0 : row.token;
+      // A recovery sets the token of a held row to -1. The grant then lasts until it expires.
       if (token !== holder.held.token && token !== -1 && this.#isComparable(holder, revision))
         holder.endedAt ??= revision;
     }
