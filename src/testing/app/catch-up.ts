@@ -1,4 +1,8 @@
-/** Law 17: a copy that says `caught up` has every write that all members had when it last had no link. */
+/**
+ * Law 17: a copy that says `caught up` has every write that all members had when it last had no link.
+ *
+ * laws.ts lists the laws, and ledger.ts explains the ledger with its `Batch` and `Write`.
+ */
 import type { Space } from '../../api/store/space/space-api.ts';
 import type { Store } from '../../api/store/store.ts';
 import type { StoreStatus } from '../../api/types/status.ts';

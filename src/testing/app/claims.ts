@@ -1,6 +1,9 @@
 /**
  * Law 13: which values an HTTP request gives to which rows, and whether the app shows them. It reads rows with the app's
  * own definitions, and shares no code with the members' schema.
+ *
+ * A *claim* here is what a request that succeeds promises about one row. It has nothing to do with jobs. laws.ts lists
+ * the laws.
  */
 import { ID } from '../../../crdts/rows/row-layout.ts';
 import { fromAnswer, type Json } from '../../api/http/json.ts';

@@ -1,4 +1,11 @@
-/** Laws 5 and 11 for rows: finds in the ledger the accepted writes that a delete has hidden. Call when nothing is in transit. */
+/**
+ * Laws 5 and 11 for rows: finds in the ledger the accepted writes that a delete has hidden. Call when nothing is in
+ * transit.
+ *
+ * laws.ts lists the laws, and ledger.ts explains the ledger with its `Batch` and `Write`. A row exists while its field
+ * `id` has a value, so a write of `id` is an insert or a restore, and its removal is a delete. A value is *entered* if
+ * it is neither a default nor restored by an undo (crdts/causality/timestamp.ts).
+ */
 import { ORDER } from '../../../crdts/rows/row-layout.ts';
 import { isEntered } from '../../../crdts/causality/timestamp.ts';
 import { openPath, stockRecordAt } from '../../../crdts/stocks/stock-path.ts';

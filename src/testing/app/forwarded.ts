@@ -1,6 +1,9 @@
 /**
  * Follows each batch of a follower tab to the leader that gives it its dots, and checks law 10 there. It reads the
  * messages and the leader's records, so it does not depend on what the tabs believe about a batch.
+ *
+ * laws.ts lists the laws, and ledger.ts explains the ledger with its `Batch` and `Write`. A tab's *term* is its time as
+ * the leader.
  */
 import type { Engine } from '../../../crdts/engine/engine.ts';
 import { hasCode } from '../../../crdts/errors/error.ts';

@@ -3,6 +3,9 @@
  *
  * - A row is marked if the tab shows a write to it that no member has, or if one of its files waits in the outbox.
  * - A row is not marked unless the device has written to it since its status last counted no unsent write.
+ *
+ * A row is *marked* while `unsentRows` returns it. The *outbox* (src/app/files/outbox.ts) has the files that no member
+ * has yet. laws.ts lists the laws, and ledger.ts explains the ledger with its `Batch` and `Write`.
  */
 import { hostOf } from '../../../crdts/handles/host-owner.ts';
 import { isTransferPath } from '../../../crdts/stocks/stock-path.ts';

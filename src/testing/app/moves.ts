@@ -5,6 +5,9 @@
  *
  * A tab knows which parent a row has left only for the moves that it has made with `update` since it loaded the space. So any
  * other move may take a delete with it, if its collection can cascade from the deleted one.
+ *
+ * A delete *falls with* a move if it is refused because the move was. `Move` in ledger.ts has an example and the
+ * reason, and laws.ts lists the laws.
  */
 import { decodeValue } from '../../../crdts/types/register.ts';
 import type { Definition } from '../../app/collections/schema/definition.ts';

@@ -1,4 +1,9 @@
-/** Law 8. Asks the receipt of a batch for a quorum, and compares the answer with what members have. */
+/**
+ * Law 8. Asks the receipt of a batch for a quorum, and compares the answer with what members have.
+ *
+ * A *receipt* is what a write resolves with (src/runtime/node/write.ts). laws.ts lists the laws, and ledger.ts explains
+ * the ledger with its `Batch` and `Write`.
+ */
 import { HearsayError, hasCode } from '../../../crdts/errors/error.ts';
 import type { Receipt } from '../../runtime/node/write.ts';
 import { violation } from './laws.ts';

@@ -3,6 +3,9 @@
  * batches, so a refused order has given its takes back. This file sums those lines without the product's ledger.
  *
  * A take may be refused although enough is left, as on an offline device without a share. That is counted, and is no failure.
+ *
+ * A *line* is one counter in the ledger of a stock. crdts/stocks/stock-path.ts explains their signs, and generations.
+ * The class `Ledger` is the test's own list of batches (ledger.ts), and laws.ts lists the laws.
  */
 import { type HearsayError, hasCode } from '../../../crdts/errors/error.ts';
 import { type Path, typed } from '../../../crdts/encoding/path.ts';

@@ -1,6 +1,9 @@
 /**
  * A story: what the users of `testApp` do, and what happens to their devices. It depends only on the seed and the
  * options. Any subset of its steps is a valid story, which shrinking and `replay` rely on.
+ *
+ * Tests (test/support/test-app/recorded-stories.ts) and users keep a story as its seed and step numbers. So a change to
+ * the order or the number of the random draws changes the stories that they replay.
  */
 import { Random } from '../kit/random.ts';
 import type { App } from './options.ts';

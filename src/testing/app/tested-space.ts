@@ -1,6 +1,8 @@
 /**
  * One space in a run of `testApp`: its ledger, the members' copies, and who may use it now. Each space has a ledger of its
  * own, so laws 1 to 5 hold for each by itself.
+ *
+ * laws.ts lists the laws, and ledger.ts explains the ledger with its `Batch` and `Write`.
  */
 import { keyRange, parsePath } from '../../../crdts/encoding/path.ts';
 import { hostOf } from '../../../crdts/handles/host-owner.ts';

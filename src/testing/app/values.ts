@@ -20,7 +20,11 @@ const TEXT_CHARS_MAX = 48;
 export const isCounter = (path: Path): boolean => typeOf(path) === 'counter';
 export const isDocument = (path: Path): boolean => documentsAt(path) !== null;
 
-/** A line of a stock that moves a share to another holder. Those from a holder to itself are marks that a user writes. */
+/**
+ * Whether the path is a counter in the ledger of a stock (crdts/stocks/stock-path.ts) that moves a share to another
+ * shareholder. Those from a shareholder to itself move nothing: they record that a user has allowed a shortfall, or has
+ * reported a take that had already happened.
+ */
 export function isShareMove(path: Path): boolean {
   const line = stockRecordAt(path)?.line;
   return Boolean(line && isTransfer(line) && line.other !== line.writer);

@@ -1,4 +1,9 @@
-/** Reads what is durable of one space in a simulated browser, without the help of any tab. */
+/**
+ * Reads what is durable of one space in a simulated browser, without the help of any tab.
+ *
+ * It repeats the layout of src/platform/storage/indexeddb/indexeddb-frames.ts, which explains *frames*, *segments* and
+ * the fractional keys of their pieces. The segments are in the object store `owner`.
+ */
 import { Engine } from '../../../../crdts/engine/engine.ts';
 import { RollingLog } from '../../../platform/storage/indexeddb/rolling-log.ts';
 import { LoadedStore } from '../../../platform/storage/indexeddb/loaded-store.ts';

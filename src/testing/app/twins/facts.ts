@@ -1,4 +1,8 @@
-/** What the two runs of a story are compared by: named texts, which say what replicas hold and what users see. */
+/**
+ * What the two runs of a story are compared by: named texts, which say what replicas hold and what users see.
+ *
+ * twins.ts explains why a story is run twice.
+ */
 import { parsePath } from '../../../../crdts/encoding/path.ts';
 import { isTransferPath } from '../../../../crdts/stocks/stock-path.ts';
 import type { Space } from '../../../api/store/space/space-api.ts';

@@ -1,4 +1,9 @@
-/** What the members and devices of one twin run share: virtual time, the network, the cluster key and the log. */
+/**
+ * What the members and devices of one twin run share: virtual time, the network, the cluster key and the log.
+ *
+ * A *twin run* is one of the two runs of a story that twins.ts compares. A *line* is a process's connection to the
+ * simulated network (src/testing/app/network.ts), but `lines` has the text of the log.
+ */
 import { ClusterKey } from '../../../platform/auth/key.ts';
 import { SimulationFailure } from '../../kit/failure.ts';
 import { Random } from '../../kit/random.ts';
