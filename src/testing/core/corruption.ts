@@ -1,4 +1,8 @@
-/** Corrupts a record on a simulated disk, as bit rot does. The caller tells the oracle what was lost (losses.ts). */
+/**
+ * Corrupts a record on a simulated disk, as bit rot does. The caller tells the oracle what was lost (losses.ts).
+ *
+ * A *row* here is the stored form of one record (disk-records.ts).
+ */
 import { type Path, SYSTEM } from '../../../crdts/encoding/path.ts';
 import { EMPTY_RECORD } from '../../../crdts/records/record.ts';
 import { Fingerprint } from '../../core/repair/fingerprint.ts';

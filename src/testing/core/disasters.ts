@@ -18,7 +18,7 @@ import type { SimulatedNode } from './simulated-node.ts';
 export class Disasters {
   readonly #processes: Processes;
   readonly #oracle: Oracle;
-  /** Nodes whose disks were rolled back. */
+  /** See `hasGoneBack`. */
   #hasGoneBack = false;
   #corrupted: SimulatedNode | null = null;
   /** True once a leaf has forged a record. */
@@ -31,7 +31,7 @@ export class Disasters {
     this.#oracle = oracle;
   }
 
-  /** True once a disk was rolled back, which makes guard alarms and lost events possible. */
+  /** True once a disk was rolled back, emptied or corrupted, which makes guard alarms and lost events possible. */
   get hasGoneBack(): boolean {
     return this.#hasGoneBack;
   }

@@ -1,4 +1,9 @@
-/** Reads the records and indexes of a simulated disk directly, so that checks do not depend on a running replica. */
+/**
+ * Reads the records and indexes of a simulated disk directly, so that checks do not depend on a running replica.
+ *
+ * The keys here repeat the stored layout of crdts/engine/key-layout.ts, and must match it. A *row* in this file is the
+ * stored form of one record, and not an item of a collection.
+ */
 import { DotIndex } from '../../../crdts/engine/dot-index.ts';
 import { Engine } from '../../../crdts/engine/engine.ts';
 import { EMPTY_RECORD, expiryOf, type StoredRecord, TOMBSTONE } from '../../../crdts/records/record.ts';

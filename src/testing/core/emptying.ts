@@ -14,7 +14,7 @@ interface Emptying {
   readonly prefix: Path;
   /** The dots that existed when the removal began. */
   readonly dots: ReadonlySet<DotId>;
-  /** Those that a reader saw. An *on* that a winning *off* had beaten is not among them. */
+  /** Those that a reader saw. A dot that turns a flag or a set element on is left out if one that turns it off wins. */
   readonly present: ReadonlySet<DotId>;
 }
 

@@ -1,4 +1,8 @@
-/** An event as the oracle records it: who wrote which dot, in which batch, and what it replaced. */
+/**
+ * An event as the oracle records it: who wrote which dot, in which batch, and what it replaced.
+ *
+ * oracle.ts explains the oracle, and expected.ts a counter's *chains*.
+ */
 import type { Actor, Dot } from '../../../crdts/causality/dot.ts';
 import { numberOfKey } from '../../../crdts/engine/engine.ts';
 import type { Path } from '../../../crdts/encoding/path.ts';
