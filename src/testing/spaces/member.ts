@@ -1,5 +1,5 @@
 /**
- * A simulated member: the real `Spaces` on a machine, driven as spaces/contract.ts asks.
+ * A simulated member: the real `Spaces` on a machine, driven as src/core/spaces/contract.ts asks.
  *
  * The default space is not simulated. Its membership table is a plain map here, which the world spreads by gossip.
  */

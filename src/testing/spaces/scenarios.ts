@@ -3,6 +3,14 @@
  *
  * All use one slot. Membership does not spread by itself here, so a member acts on a change only once the
  * scenario tells it. A member that is added later is a better owner.
+ *
+ * A name before a colon, such as `same-list`, is a rule in docs/internals/RULES.md. docs/internals/SPACES.md explains
+ * holder lists and their states. A *newcomer* is a member that is becoming a holder, and its *witness* is a holder that
+ * knows of it. A *guest* is a member with a guest copy.
+ *
+ * Most scenarios assert little themselves: ledger.ts checks each write and read, and rest.ts the final state. The names
+ * in `SCRIPTS` are public profiles (simulate.ts). test/support/mutants/spaces-mutants.ts names scenarios that must fail
+ * without a rule, so a changed scenario must still reach its situation.
  */
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import { ownersOf } from '../../core/cluster/placement.ts';

@@ -59,7 +59,10 @@ const PROFILES: Readonly<Record<string, (world: World) => Promise<void>>> = {
 /** `one-slot`, `mixed`, `crowded`, `changing`, `distant`, the scenarios that each aim at a rule, and the measurements. */
 export const SPACES_PROFILES: readonly string[] = Object.keys(PROFILES);
 
-/** One seed in five goes through the scenarios. The others take turns among the four random profiles. */
+/**
+ * One seed in five goes through the scenarios. The others take turns among the first four entries of `PROFILES`, so
+ * their order matters. No seed selects `distant`, the profiles of feeds or the measurements.
+ */
 function profileOf(seed: number): string {
   const scenarios = Object.keys(SCENARIOS);
   const turn = Math.abs(seed % 5);

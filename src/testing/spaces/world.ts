@@ -1,4 +1,9 @@
-/** One simulated cluster with spaces, and what a user or an operator can do with it. */
+/**
+ * One simulated cluster with spaces, and what a user or an operator can do with it.
+ *
+ * docs/internals/SPACES.md explains holder lists and their states. Each space has a ledger (ledger.ts), which records
+ * what was promised about its writes and checks that.
+ */
 import { Reader } from '../../../crdts/encoding/bytes.ts';
 import { Engine } from '../../../crdts/engine/engine.ts';
 import { shardOf } from '../../core/cluster/placement.ts';

@@ -1,4 +1,9 @@
-/** One feed in a simulated cluster: its hosts on the members, its consumers' shared storage, and the checks at the end. */
+/**
+ * One feed in a simulated cluster: its hosts on the members, its consumers' shared storage, and the checks at the end.
+ *
+ * host.ts has the hosts and `HOME`, sink.ts the storage, and audit.ts the checks of single deliveries.
+ * docs/internals/FEED.md explains sessions, and docs/reference/LIMITS.md lists the known fault F135.
+ */
 import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { abortWith, unlessAborted } from '../../../platform/system/abort.ts';
 import type { FeedBatch, FeedScope, FeedSession, SessionOptions } from '../../../runtime/feed/contract.ts';

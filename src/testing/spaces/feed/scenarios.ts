@@ -1,4 +1,10 @@
-/** Orders of events that each aim at one rule of change feeds. They must pass with it. */
+/**
+ * Orders of events that each aim at one rule of change feeds. They must pass with it.
+ *
+ * A name before a colon, such as `feed-read`, is a rule in docs/internals/RULES.md, and docs/internals/FEED.md defines
+ * the terms. The names in `FEED_SCRIPTS` are public profiles. test/support/mutants/feed-mutants.ts names scenarios that
+ * must fail without a rule, so a changed scenario must still reach its situation.
+ */
 import type { FeedSession, SessionBatch, SessionOptions } from '../../../runtime/feed/contract.ts';
 import type { FeedLimits } from '../../../runtime/feed/member.ts';
 import { failure } from '../../kit/failure.ts';

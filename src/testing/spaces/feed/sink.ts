@@ -19,7 +19,10 @@ export class Sink {
     return new Map(Array.from(this.#spaces.get(space)?.keys ?? [], ([key, { text }]) => [key, text]));
   }
 
-  /** Calls `observe` for each key that the change sets or removes. A reset and a deleted space remove none of their own. */
+  /**
+   * Calls `observe` for each key that the change sets or removes, except for the keys that a reset or the deletion of a
+   * space clears. The end of a listing removes the keys that were not delivered since that listing began.
+   */
   apply(change: FeedChange, observe: (space: string, key: string, text: string | undefined) => void): void {
     if (change.type === 'reset') return this.#spaces.clear();
     const name = change.space ?? HOME;
