@@ -54,9 +54,9 @@ export function flagsKeptByNpm(env: NodeJS.ProcessEnv = process.env): string[] {
 export const isRecoded = (isTerminal: boolean, platform: NodeJS.Platform = process.platform): boolean =>
   platform === 'win32' && !isTerminal;
 
-/** Whether a server on `host` is reachable only from this machine. */
+/** Whether a server on `host` is reachable only from this machine. A name such as `127.example.com` can lead anywhere. */
 export const isLoopbackHost = (host: string): boolean =>
-  host === 'localhost' || host === '::1' || /^127\./.test(host) || host === '[::1]';
+  host === 'localhost' || host === '::1' || /^127(\.\d+){1,3}$/.test(host) || host === '[::1]';
 
 export const urlOf = (host: string, port: number, isTls = false): string =>
   `${isTls ? 'https' : 'http'}://${host.includes(':') ? `[${host}]` : host}:${port}`;

@@ -1027,6 +1027,7 @@ describe('helper functions', () => {
   });
 
   test('the hosts that only this machine reaches', () => {
+    expect(isLoopbackHost('127.example.com')).toBe(false);
     expect(['localhost', '127.0.0.2', '::1', '0.0.0.0', '192.168.1.7'].map(isLoopbackHost)).toEqual([
       true,
       true,
