@@ -9,6 +9,7 @@
  * - You may add members to these types. You may not rename or remove a listed one, or change what it means.
  * - When an entry point begins to use another member, list it here.
  * - The fields of the plain values that pass through these members are frozen too, and so is the kind `TOMBSTONE`.
+ * - So are the names of a space's events, including the internal `stopped` (space/backend.ts).
  * - Tabs of different releases share no objects. They exchange the messages and method names of src/browser/tabs/tabs.ts,
  *   which are frozen as a protocol is.
  *
@@ -16,6 +17,7 @@
  * their entry points on a store of this one.
  */
 import type { Clock } from '../../../crdts/causality/clock.ts';
+import type { DeadlineHost } from '../../../crdts/deadlines/deadline-host.ts';
 import type { Engine } from '../../../crdts/engine/engine.ts';
 import type { Lists } from '../../../crdts/lists/list-counts.ts';
 import type { Positions } from '../../../crdts/lists/positions.ts';
@@ -60,7 +62,7 @@ export const FROZEN_NAMES: Readonly<Record<string, readonly string[]>> = {
     'positions',
     'stocks',
   ),
-  'store.host.lists': membersOf<Lists>('changed', 'isEmpty'),
+  'store.host.lists': membersOf<Lists>('changed', 'isEmpty', 'countsOf', 'mayExpire', 'forget'),
   'store.host.positions': membersOf<Positions>('between'),
   'store.host.stocks': membersOf<SpaceStocks>(
     'holder',
@@ -85,11 +87,25 @@ export const FROZEN_NAMES: Readonly<Record<string, readonly string[]>> = {
     'isBehindLeader',
     'isDestroyed',
   ),
-  'store.host.context.features.files': membersOf<FilesFeature>('ask', 'dial', 'hash', 'isHashNative', 'name', 'space'),
+  'store.host.context.features.files': membersOf<FilesFeature>(
+    'ask',
+    'dial',
+    'hash',
+    'outbox',
+    'isHashNative',
+    'name',
+    'space',
+  ),
   'store.host.context.trash': membersOf<TrashFeature>('use', 'useWithoutTrash'),
-  'store.host.context.notes': membersOf<LeafBookkeeping>('changeRefusals', 'forget', 'pendingWriteOf', 'sendUndoNote'),
+  'store.host.context.notes': membersOf<LeafBookkeeping>(
+    'changeRefusals',
+    'forget',
+    'pendingWriteOf',
+    'sendUndoNote',
+    'unsentDots',
+  ),
   'store.host.context.skipped': membersOf<SpaceContext['skipped']>('add'),
-  'store.host.context.unwritten': membersOf<SpaceContext['unwritten']>('hold'),
+  'store.host.context.unwritten': membersOf<SpaceContext['unwritten']>('hold', 'keys'),
   /** The bundle assigns this object, and the store calls it. */
   'store.host.context.observer': membersOf<Observer>('aroundWrite', 'pathsChanged', 'withdrawn', 'moved', 'destroyed'),
   'store.host.context.observed': membersOf<Observed>(
@@ -150,6 +166,7 @@ export const FROZEN_NAMES: Readonly<Record<string, readonly string[]>> = {
   /** A bundle passes a clock of its own release to `engine.walk`, which calls these on it. */
   Clock: membersOf<Clock>('actors', 'firstRun', 'remove'),
   Write: membersOf<Write>('then', 'catch', 'dots', 'currentDots', 'currentTime', 'hasMade', 'waitingFor'),
+  DeadlineHost: membersOf<DeadlineHost<never>>('plainHost'),
   Entry: membersOf<Entry>('actor', 'n', 'time', 'kind', 'body', 'expires'),
   StoredRecord: membersOf<StoredRecord>('entries', 'liveOf', 'summary', 'tombstones'),
   Edit: membersOf<Edit>('path', 'decide', 'dependsOn', 'isOwnOnly', 'origin'),

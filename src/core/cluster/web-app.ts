@@ -5,7 +5,8 @@
  * (src/api/store/app-server.ts). A report counts only if the member's latest run wrote it. A member that restarts
  * without the app, or with an earlier release, therefore need not delete it.
  *
- * A used invitation has a record until a day after the invitation expires, so that no other member accepts it.
+ * A used invitation has a record, so that no other member accepts it. The record expires a day after the invitation.
+ * Known limit: it stays stored after that, because src/core/replica/data/expiry.ts does not remove records of this kind.
  */
 import type { Edit, Engine } from '../../../crdts/engine/engine.ts';
 import { type Path, SYSTEM } from '../../../crdts/encoding/path.ts';
