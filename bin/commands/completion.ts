@@ -69,8 +69,8 @@ function valueCases(nodes: readonly Node[], actionOf: (value: Value) => string):
 }
 
 /**
- * Returns shell code that appends `word` to `$path` if it names a subcommand. zsh ties `path` to `PATH`, so `zshScript`
- * renames the variable by replacing text. Check those replacements after a change here.
+ * Returns shell code, for both bash and zsh, that appends `word` to `$path` if it names a subcommand. zsh ties `path`
+ * to `PATH`, so `zshScript` renames the variable by replacing text. Check those replacements after a change here.
  */
 function pathLoop(nodes: readonly Node[], word: string): string {
   const paths = nodes.filter(({ path }) => path !== '').map(({ path }) => quoted(path));

@@ -1,6 +1,6 @@
 /**
- * What the commands for keys take from the *published schema*: the descriptions of the app's collections that `GET
- * /v1/schema` returns (src/api/types/api-schema.ts). The node checks the writes themselves.
+ * What the commands for keys take from the *published schema*: the descriptions of the app's collections that
+ * `GET /v1/schema` returns (src/api/types/api-schema.ts). The node checks the writes themselves.
  */
 import type { PublishedCollection } from '../../src/app/collections/index.ts';
 import { jsonText } from '../output/controls.ts';

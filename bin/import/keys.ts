@@ -4,7 +4,7 @@
  * The cells of several columns are joined with colons. Inside a cell, `%`, `:` and `/` are then escaped as in a URL, so
  * different cells never give the same id: `apron` and `S/M` give `apron:S%2FM`.
  *
- * Stored rows have these ids. If the same cells gave another id, the next import of a file would double its rows.
+ * Stored rows have these ids. If the same cells gave another id, the next import of a file would duplicate its rows.
  */
 import { checkNotNumbered } from './made-ids.ts';
 import { flagsFor, listOf, quoted, refusal, type Table, type TableOptions } from './table.ts';

@@ -1,12 +1,12 @@
 /**
  * Adds the options for stocks to the requests of one import, and reports what has happened to the stocks.
  *
- * An import creates the stocks that are absent, which needs a quorum. It *keeps* the amount of an existing stock,
- * unless `--stocktake` *recounts* it to the amount in the file. It *loosens* a stock by letting it allow a shortfall,
- * and *restarts* one by creating a deleted stock again of which a device has a share.
+ * An import creates the stocks that are absent, which by default needs a quorum. It *keeps* the amount of an existing
+ * stock, unless `--stocktake` *recounts* it to the amount in the file. It *loosens* a stock by letting it allow a
+ * shortfall. It *restarts* a deleted stock by creating it again while a device still has a share of it.
  *
- * src/api/http/data/stock-import.ts defines the fields of the requests and answers. `--json` prints the counts under
- * the same names.
+ * src/api/http/data/stock-import.ts is the member's side. The fields of `StockCounts` come from its answers, and
+ * `--json` prints them, so their names are public.
  */
 import { EXIT, Failure, failureOf } from '../output/failure.ts';
 import { note } from '../output/output.ts';

@@ -18,7 +18,8 @@
  *
  * A *split* counter is one that is stored under several keys (large-counters.ts). A *wide* context is one that the
  * records of a message share because it has many intervals (wide-context.ts). A *row* is a record as it is stored,
- * except in `wholeRows`, `RowEdits` and their methods, where it is the fields of one map (crdts/rows/row-edits.ts).
+ * except in `wholeRows`, `RowEdits`, `newRowAt` and `addRow`, where it is the fields of one map
+ * (crdts/rows/row-edits.ts).
  *
  * Bundles of earlier releases use several members of `Engine` by name. src/api/store/frozen-names.ts lists them.
  */

@@ -15,9 +15,10 @@
  * Stretches are counted lazily (list-order.ts). Longer lists have longer stretches, so the number of stretches grows
  * only with the square root of the list's length.
  *
- * In the code, a stretch is a `PositionRange`, and a position is a `place`. list.ts explains how moves are stored. A
- * list handle may come from another release than the store's `Lists`, so keep the names of its members (see
- * src/api/store/frozen-names.ts).
+ * In the code, a stretch is a `PositionRange`, and a position is a `place`. list.ts explains how moves are stored.
+ *
+ * A list handle may come from another release than the store, as one from a bundle of `hearsay/expiry` does. So do not
+ * rename the members that list-order.ts uses, nor those of `Lists` that src/api/store/frozen-names.ts lists.
  */
 import { toByteString } from '../encoding/bytes.ts';
 import { AT, ITEM, TO } from './list-fields.ts';

@@ -6,7 +6,8 @@
  * of groups, such as a rule or another tab, handles those edits. Code that drops or replaces one of them ends the
  * shortcut.
  *
- * A *default* is a value that nobody has entered, and that loses against any concurrent one (crdts/records/origin.ts).
+ * A *default* is a value that nobody has entered. It loses against any concurrent value that is not a default too
+ * (crdts/records/origin.ts).
  */
 import { checkedPath, type Path } from '../encoding/path.ts';
 import { type Edit, RUN, type RowEdits, type RowRegister } from '../records/records.ts';

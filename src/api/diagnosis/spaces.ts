@@ -55,7 +55,7 @@ export function spacesProblemsOf(
     add(text, 'Add members: hearsay invite');
   }
   // A member that supports spaces becomes reachable for them as soon as it is linked. So one that is linked, but is
-  // unreachable and `unaware` (src/core/spaces/summary.ts), must run an older release.
+  // unreachable and `unaware` (src/core/spaces/summary.ts), is taken to run an older release.
   const old = absent.filter(({ node, standing }) => standing === 'unaware' && memberOf(node)?.peer?.link);
   if (old.length > 0) add(`Members run a version too old to own slots: ${namesOf(old)}.`, 'Upgrade them.');
   // The status of an older node has no zones.

@@ -1,5 +1,5 @@
 /**
- * Reads what the members report about their web app (core/cluster/web-app.ts).
+ * Reads what the members report about their web app (src/core/cluster/web-app.ts).
  *
  * A report is replicated as JSON, so the field names of `AppReport` must not change.
  */

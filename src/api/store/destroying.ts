@@ -1,6 +1,6 @@
 /**
- * Carries out `Store.destroy`. In a browser, it is part of src/browser/sign-in/seal.ts, which a page loads at the start
- * if it has a token, and otherwise on first use.
+ * Carries out `Store.destroy`. A page gets this code with src/browser/sign-in/seal.ts, which it loads at the start if
+ * it has a token, and otherwise on first use.
  */
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { OrderedStore } from '../../../crdts/ordered/store.ts';

@@ -28,8 +28,8 @@ export class Collections {
   readonly all: readonly Mirrored[];
   readonly references: References;
   /**
-   * Changes if the same data may give other rows. It is part of the signature in `mirror_state` (state.ts), so any
-   * change to its computation makes existing mirrors copy all data again.
+   * Changes if the same data may give other rows. It is part of the signature in `mirror_state` (state.ts), so a
+   * release that computes another value makes existing mirrors copy all data again.
    */
   readonly signature: string;
   readonly #byName: ReadonlyMap<string, Mirrored>;

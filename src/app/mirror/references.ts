@@ -1,8 +1,8 @@
 /**
  * Reads from the state of a key whether it is a row that refers to others or may be referred to. It does no I/O.
  *
- * A `Link` is one reference of a row, and no connection. Except for `field`, its fields are stored by name in a `Copy`
- * (related-rows.ts). orphans.ts says what the mirror does with them.
+ * A `Link` here is one reference of a row, not a connection between nodes. Except for `field`, its fields are stored by
+ * name in a `Copy` (related-rows.ts). orphans.ts says what the mirror does with links.
  */
 import type { TypeName } from '../../../crdts/encoding/path.ts';
 import { ID, isId, isTrashMark, TRASHED } from '../../../crdts/rows/row-layout.ts';

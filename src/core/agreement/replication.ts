@@ -6,7 +6,7 @@
  * nothing is sent twice.
  *
  * A *replica* here is one of those peers, not a copy of a space. terms.ts defines stamps and voter names, and
- * docs/internals/AGREEMENT.md steps and messages.
+ * docs/internals/AGREEMENT.md describes steps and messages.
  */
 import type { Member, Peer } from './member.ts';
 import { message } from './messages.ts';

@@ -1,7 +1,7 @@
 /**
  * Describes agreement as one member sees it.
  *
- * contract.ts explains the states, and terms.ts heads, sets of voters, ids and runs.
+ * contract.ts explains the states, and terms.ts defines heads, sets of voters, ids and runs.
  */
 import type { AgreementStatus, VoterStatus } from './contract.ts';
 import type { Member } from './member.ts';

@@ -1,8 +1,8 @@
 /**
  * What each operation does to its row. These functions change nothing: the table stores their results.
  *
- * src/core/protocol/agreement.ts defines the operations and the fields of a row. The `owner` of an unclaimed job has an
- * annotation instead (job-annotations.ts).
+ * src/core/protocol/agreement.ts defines the operations and the fields of a row. An unclaimed job has no owner, so its
+ * field `owner` may hold an annotation (job-annotations.ts).
  */
 import { CLAIM_EXPIRED } from '../protocol/agreement.ts';
 import type { AgreedRow, JobRow, LeaseRow, Operation, RowId } from '../protocol/agreement.ts';

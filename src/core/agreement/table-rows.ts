@@ -6,7 +6,7 @@ import type { AgreedRow, JobRow, RowChange, RowId, RowRange } from '../protocol/
 import { SortedList } from './sorted-list.ts';
 
 /**
- * What a row costs besides its texts and value. It is more than the rest of its encoding. Each member checks the
+ * What a row costs besides its texts and value. It is more than the rest of its encoding. Each voter checks the
  * leader's steps against the table's limit by its own count, so all releases must count alike.
  */
 const ROW_BYTES = 64;

@@ -8,7 +8,7 @@
  * Rows are immutable, so answers, changes and views can share them.
  *
  * An *outcome* is the result of a write, remembered under its request's id so that a retry is not executed again. The
- * *floor* is the revision of the newest outcome that was forgotten. See "Retries" in docs/internals/AGREEMENT.md.
+ * *floor* is the revision up to which all outcomes are forgotten. See "Retries" in docs/internals/AGREEMENT.md.
  */
 import { changeOf } from '../protocol/agreement-codec.ts';
 import { isInSpace, spaceOf } from '../protocol/agreement-names.ts';

@@ -2,7 +2,7 @@
  * A member's copy of the rows as of a decided step, and the recent changes with which it brings others up to date.
  *
  * A *move* is one advance of the view, by one step or several. terms.ts defines heads and bootstraps, and
- * docs/internals/AGREEMENT.md steps.
+ * docs/internals/AGREEMENT.md describes steps.
  */
 import { assert } from '../../../crdts/errors/assert.ts';
 import { changeOf } from '../protocol/agreement-codec.ts';

@@ -8,7 +8,7 @@
  * Every member has a voter, but it writes nothing until its first promise. Whether its vote counts depends on the table.
  *
  * A *promise* is the ballot below which it accepts nothing. terms.ts defines ballots, stamps and heads, and
- * docs/internals/AGREEMENT.md steps.
+ * docs/internals/AGREEMENT.md describes steps.
  */
 import { assert } from '../../../crdts/errors/assert.ts';
 import { refuseUnless } from '../../../crdts/encoding/bytes.ts';

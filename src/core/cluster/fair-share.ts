@@ -21,7 +21,8 @@ export const PROGRAM_USER = 'program';
 
 /**
  * The name under which a token counts. A user can get any number of tokens, so they all count as one. The text must not
- * change: notices store it (notices.ts), and notes of deletes store its digest (restores.ts).
+ * change: notices store it (notices.ts), and notes of deletes store its digest
+ * (src/core/replica/rules/validation/restores.ts).
  */
 export function userOf(token: { readonly id: string; readonly user?: string | undefined } | null | undefined): string {
   if (!token) return OWNER_USER;

@@ -15,8 +15,9 @@
  * tombstones without waiting for it, so it may have missed deletes. It must therefore catch up with a current member
  * before it sends anything.
  *
- * A node *founds* a cluster when it gives a new cluster its id, and is then its *founder* (the bootstrap node).
- * lineage.ts explains *seeds*, and how nodes *lead* and *follow* into another cluster.
+ * A node *founds* a cluster when it sets the id of a new one. With a cluster key, every node derives the same id.
+ * Without one, the node uses its own id, and is then the cluster's *founder* (the bootstrap node). lineage.ts explains
+ * *seeds*, and how nodes *lead* and *follow* into another cluster.
  */
 import { type Role, hex, unhex } from '../protocol/terms.ts';
 import { Reader, Writer } from '../../../crdts/encoding/bytes.ts';
@@ -64,8 +65,8 @@ export const IDENTITY_KEY = 'midentity';
 export const COPY_NAME_KEY = 'mname';
 
 /**
- * In the store of a leaf that holds a named space: its name, empty if lost. A key that starts with `P` raises the
- * store's format, so older builds refuse the store.
+ * In the store of a leaf that holds a named space: the space's name, or an empty value if that name was lost. A key
+ * that starts with `P` raises the store's format, so older builds refuse the store.
  */
 export const LEAF_SPACE_KEY = 'Pb';
 /** Present until a leaf's copy of a named space has first caught up with a member. */

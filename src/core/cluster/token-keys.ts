@@ -1,8 +1,8 @@
 /**
  * Which cluster keys each listed token was issued or exchanged with, and which keys have ended. When the cluster key is
- * rotated (key-rotation.ts), a leaf can *exchange* its token for one under the new key. A key has *ended* once it was
- * retired or replaced, and a token once all of its keys have. These system records only inform operators: no token is
- * accepted or refused because of them.
+ * rotated (key-rotation.ts), a leaf or an HTTP client can *exchange* its token for one under the new key. A key has
+ * *ended* once it was retired or replaced, and a token once all of its keys have. These system records only inform
+ * operators: no token is accepted or refused because of them.
  *
  *     Tk<token id>   [the ids of its keys, the id of the key with which its holder has last been seen, or '']
  *     Tx<key id>     exists if the key has ended

@@ -7,7 +7,7 @@
  *
  * As with a store scan, concurrent writes may or may not be visible.
  *
- * Such a yield is a *turn*, in which other work can run. A *thing* is the value of one type at a key or a field.
+ * Each yield is a *turn*, in which other work can run. A *thing* is the value of one type at a key or a field.
  */
 import type { Engine } from '../../../crdts/engine/engine.ts';
 import { isPresent } from '../../../crdts/handles/handles.ts';

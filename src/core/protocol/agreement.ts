@@ -5,7 +5,7 @@
  * Keys, leases and queues have separate names. A token's prefixes apply to all three.
  * Values are encoded like those of registers. Voters never decode them.
  *
- * A *row* here is one key, lease or job of the table. The leader changes the table in *steps*, and raises its
+ * A *row* here is one key, lease or job of the table. The leader changes the table in *steps*, and raises the table's
  * *revision* for each step and each request that it executes. A recovery starts a new *epoch*, whose revisions are
  * above all earlier ones. docs/internals/AGREEMENT.md explains these terms.
  */

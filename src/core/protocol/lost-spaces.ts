@@ -1,6 +1,6 @@
 /**
- * The question which of a device's spaces it has *lost*, because they were deleted or its user may no longer read them.
- * A leaf asks it on a channel of its own, so that it need not open them.
+ * The messages with which a leaf asks which of its device's spaces are *lost*. A space is lost if it was deleted, or if
+ * the user may no longer read all of it (`Loss`). The leaf asks on a channel of its own, so that it need not open them.
  *
  *     leaf    the names
  *     member  one byte per name: an index into `LOSSES`

@@ -540,8 +540,8 @@ export class Requests {
     }
     if (pending.batch === null && pending.clock !== null && !this.#core.engine.clock.contains(pending.clock)) return;
     pending.batch ??= this.#core.batch();
-    // A read with `done` serves a leaf (leaf-quorums.ts). It can end early, because the answer to the leaf is not sent
-    // before the commit.
+    // A read with `done` does not wait until its batch is durable. Its caller answers a leaf (leaf-quorums.ts) or
+    // deletes expired keys (key-expiry.ts), and neither the answer nor the deletes are sent before the commit.
     if (durable < pending.batch && !pending.done) return;
     this.#reads.delete(pending.id);
     this.#report(pending, true);

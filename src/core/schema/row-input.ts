@@ -4,11 +4,11 @@
  *     given     { title: 'Tea', due: '2026-03-01', list: 7, note: null }      `title` is stored as `name`
  *     stored    name: 'Tea'     due: a Date        list: '7'    no note
  *
- * A valid value is stored as it is. Any other is converted only if that loses nothing and has one meaning. A field that
+ * A valid value is stored as it is. Any other is coerced only if that loses nothing and has one meaning. A field that
  * the description lacks passes unchanged, because another version of the app may read it.
  *
- * described-field.ts defines *shown*, *stored* and *converted*. The fields of `RowIssue` are public: HTTP responses
- * list them as the `issues` of `InvalidRow`.
+ * described-field.ts defines *shown* and *stored* values, and the *conversion* that a converted field has. The field
+ * names of `RowIssue` are public: HTTP responses have these objects in the `issues` of `InvalidRow`.
  */
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import { ID } from '../../../crdts/rows/row-layout.ts';

@@ -4,7 +4,7 @@
  *
  * A stored value ends with the CRC-32 of its key and its other bytes.
  *
- * keys.ts lists these values. They are a stored format, and it differs from that of src/core/sync/checksummed.ts.
+ * keys.ts lists these values. Their format is stored, and differs from that of src/core/sync/checksummed.ts.
  */
 import { concat, fromByteString, Reader, toByteString } from '../../../crdts/encoding/bytes.ts';
 import { crc32 } from '../../../crdts/encoding/crc32.ts';

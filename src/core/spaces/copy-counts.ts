@@ -11,7 +11,7 @@
  * The second order is for availability: three serving holders could not spare one for a read quorum of five.
  *
  * holder-list.ts defines a list's *entries*, and *ready* and *serving* holders. The *fence* is the rule that a message
- * counts only at a receiver that has the same list (src/core/protocol/spaces.ts).
+ * which carries a list counts only at a receiver that has the same list (src/core/protocol/spaces.ts).
  */
 import type { CopyCount, HolderEntry } from '../protocol/spaces.ts';
 import type { Quorums } from './holder-list.ts';

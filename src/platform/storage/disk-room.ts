@@ -204,7 +204,7 @@ export class DiskRoom implements Room {
 const isLackOfRoom = (error: unknown): boolean => hasCode(error, ['StorageFull']) || isFull(error);
 
 /**
- * A *vague* error is one of LMDB that may hide a full disk (`isVague` in storage-errors.ts). Another program may have
+ * An LMDB error is *vague* if it may hide a full disk (`isVague` in storage-errors.ts). Another program may have
  * filled the disk, and freed the space again by the time that such an error is classified. The disk then looks broken.
  * Only several vague errors in a row show that it is.
  */

@@ -6,8 +6,8 @@ import { PRESENCE_BYTES_MAX } from '../../core/protocol/messages.ts';
 import type { PresenceUpdate } from '../../core/protocol/terms.ts';
 
 /**
- * The maximum number of join URLs, or of a leaf's *interests*, which are the key prefixes that it holds. Each URL costs
- * a connection, and each interest is checked for every record.
+ * The maximum number of join URLs, or of a leaf's *interests*, which are the key prefixes that it asks to hold. Each
+ * URL costs a connection, and each interest is checked for every record.
  */
 export const LIST_MAX = 100;
 

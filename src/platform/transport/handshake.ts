@@ -69,8 +69,8 @@ export class Handshake {
 }
 
 /**
- * Why a handshake failed. These names are sent to peers as close codes, and become error codes, so they must not
- * change.
+ * Why a handshake failed. These names become public error codes, and all but the three about tokens are also sent to
+ * peers as close codes. So they must not change.
  */
 export type HandshakeCode =
   /** The peer has a different key, or the token is not from its cluster. */

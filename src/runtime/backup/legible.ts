@@ -5,7 +5,7 @@
  *     clocks, members, other metadata    unreadable entries count as absent, so the records stay accessible
  *     the node's identity                if it is lost, a placeholder is used
  *
- * The letters in this file are the first letters of stored keys, which src/core/sync/key-spaces.ts lists.
+ * A single letter in the code is the first letter of a kind of stored key, which src/core/sync/key-spaces.ts lists.
  */
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { Key, OrderedStore } from '../../../crdts/ordered/store.ts';

@@ -8,8 +8,8 @@
  * The clock then contains only the dots that the store holds, so other members resend everything that was lost. The
  * consistency guard of a running node recovers in the same way (src/core/repair/guard.ts).
  *
- * The letters in this file are the first letters of stored keys, which src/core/sync/key-spaces.ts lists. The *stamp*
- * tells whether the indexes of collections match the data (index-sets.ts). A *wide* record is one with many dots.
+ * A single letter in the code is the first letter of a kind of stored key, which src/core/sync/key-spaces.ts lists. The
+ * *stamp* tells whether the indexes of collections match the data (index-sets.ts). A *wide* record has many dots.
  */
 import { type Clock, clockOf } from '../../../crdts/causality/clock.ts';
 import { isWide } from '../../../crdts/records/records.ts';

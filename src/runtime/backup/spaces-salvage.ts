@@ -5,7 +5,7 @@
  * Corrupt holder lists and settings are dropped, because peers resend them.
  *
  * A *row* is a space's entry in the *directory* of a member's spaces (src/core/spaces/directory.ts). Its two entries
- * are the keys `D` and `Pi` of src/core/spaces/keys.ts, which explains all the letters in this file.
+ * are the keys `D` and `Pi` of src/core/spaces/keys.ts, which lists all stored keys of spaces.
  */
 import { Engine } from '../../../crdts/engine/engine.ts';
 import { HearsayError } from '../../../crdts/errors/error.ts';

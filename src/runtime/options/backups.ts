@@ -29,7 +29,8 @@ export const BACKUPS_MAX = 5_000;
 export const LAST_BACKUP_MS = 8_000;
 /**
  * The largest `keepMs`, in multiples of `everyMs`. A *chain* is a full backup and the incremental ones after it. Old
- * chains keep only their full backup (src/runtime/backup/history/retention.ts), so this many fit `BACKUPS_MAX`.
+ * chains keep only their full backup (src/runtime/backup/history/retention.ts), so the files of such a long history
+ * still fit `BACKUPS_MAX`.
  */
 const INTERVALS_MAX = 100_000;
 const HOUR_MS = 3_600_000;

@@ -6,7 +6,7 @@
  * recovery, so that there are no islands.
  *
  * *Islands* are groups of members that have bootstrapped separately. docs/internals/AGREEMENT.md explains bootstraps,
- * recoveries and `trustDisks`, and world.ts has the `pace`.
+ * recoveries and `trustDisks`.
  */
 import { EPOCH_REVISIONS } from '../../core/agreement/terms.ts';
 import { failure } from '../kit/failure.ts';

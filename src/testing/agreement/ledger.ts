@@ -2,9 +2,9 @@
  * Checks that all answers and views of a run fit one history of the table. It uses their revisions, so it notices a
  * fault sooner than linearizability.ts, which sees only values and times.
  *
- * The *table* has a row for each agreed key, lease and job (docs/internals/AGREEMENT.md). A *revision* numbers a state
- * of the table, and the *version* of a row is the revision of its last change. Each recovery begins a new *epoch*,
- * whose revisions start at its number times `EPOCH_REVISIONS` (src/core/agreement/terms.ts).
+ * The *table* has a row for each agreed key, lease and job (src/core/protocol/agreement.ts). A *revision* numbers a
+ * state of the table, and the *version* of a row is the revision of its last change. Each recovery begins a new
+ * *epoch*, whose revisions start at its number times `EPOCH_REVISIONS` (src/core/agreement/terms.ts).
  */
 import type { AgreedRow, AgreementRequest, Answer, Operation, Outcome, RowId } from '../../core/protocol/agreement.ts';
 import { failure } from '../kit/failure.ts';

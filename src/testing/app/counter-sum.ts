@@ -2,8 +2,8 @@
  * The reference for a counter. Each addition counts once while it, or an undo that restores it, is in force and no undo
  * has taken it back. Example: Ann adds 5. Bob and Cat each reset the counter and undo that. The sum is 5.
  *
- * The ledger (ledger.ts) uses it to compute what a counter must read as. crdts/types/counter-undo.ts explains chains,
- * and the *spans* by which an undo names additions.
+ * The ledger (ledger.ts) uses it to compute what a counter must read as. crdts/types/counter.ts explains *chains*, and
+ * counter-undo.ts the *spans* by which an undo names additions.
  */
 import { chainOf } from '../../../crdts/types/counter.ts';
 import type { Span, Spans } from '../../../crdts/types/counter-undo.ts';

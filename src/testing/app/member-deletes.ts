@@ -2,9 +2,9 @@
  * Law 5 for what members delete by themselves: the purge of a trash, and the rows that they discard from a restore. Both
  * bypass the store's handles, so the ledger is told of them here.
  *
- * A row's *mark* is its field `~trashed`, which puts it in the trash. The *flag* of a purge is its field `~purged`,
- * which says that members have yet to remove its children. A *restore* here is the undo of a delete. laws.ts lists the
- * laws, and ledger.ts explains the ledger with its `Batch` and `Write`.
+ * A row's *mark* is a time in its field `~trashed`, which puts it in the trash. The *flag* of a purge is the row's
+ * field `~purged`, which says that members have yet to remove its children. A *restore* here is the undo of a delete.
+ * laws.ts lists the laws, and ledger.ts explains the ledger with its `Batch` and `Write`.
  */
 import type { Engine } from '../../../crdts/engine/engine.ts';
 import { parsePath, type Path } from '../../../crdts/encoding/path.ts';

@@ -18,7 +18,6 @@ import type { SimulatedNode } from './simulated-node.ts';
 export class Disasters {
   readonly #processes: Processes;
   readonly #oracle: Oracle;
-  /** See `hasGoneBack`. */
   #hasGoneBack = false;
   #corrupted: SimulatedNode | null = null;
   /** True once a leaf has forged a record. */

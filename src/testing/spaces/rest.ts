@@ -2,8 +2,8 @@
  * Ends all faults, and checks that the cluster comes to rest: each space is on exactly its owners, their copies are
  * equal and right, no tombstone is left, nothing is loaded, and members send each other only summaries.
  *
- * docs/internals/SPACES.md explains holder lists and the rows of the directory. A leaf is *parked* while its member
- * sends it nothing, because no new event concerns it (src/core/replica/links/parking.ts).
+ * docs/internals/SPACES.md explains holder lists and the rows of the directory. A member *parks* the link to a leaf
+ * that no new event concerns, and that leaf then keeps an old clock (src/core/replica/links/parking.ts).
  */
 import { formatDot } from '../../../crdts/causality/dot.ts';
 import { Engine } from '../../../crdts/engine/engine.ts';

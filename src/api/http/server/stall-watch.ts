@@ -2,7 +2,7 @@
  * Notices that this process has not run for a while, as under heavy swapping, in a debugger or in a paused container.
  *
  * After a stall, the client of a queued write may have repeated it at another member. `#dropIfAbandoned` in
- * src/api/http/pipeline.ts then drops the write, and explains why.
+ * src/api/http/pipeline.ts drops such a write if it has an idempotency key and its client has disconnected.
  */
 
 const TICK_MS = 500;

@@ -9,8 +9,8 @@ import type { SpaceBackend } from '../space/backend.ts';
 import type { AgreementCalls } from './feature.ts';
 
 /**
- * Returns calls whose `Coordination`, which owns their workers and leases, is made on first use. Only a fork passes
- * `open`: the coordinations that were not released yet, which the first calls share with all their forks.
+ * The calls have one `Coordination`, which owns their workers and leases, and is made on first use. Only `fork` passes
+ * `open`. It has the coordinations that were not released yet, and the original shares it with all its forks.
  */
 export function callsThrough(
   space: Pick<SpaceBackend, 'status'>,

@@ -6,7 +6,7 @@
  *       ▲                                                                              ▲            │
  *       └───────────────────────────no row is left─────────────────────────────────────┴─next due───┘
  *
- * A row's *mark* is its register `~trashed`. A *note* here is the member's local entry for a marked row
+ * A *mark* is a value of a row's `~trashed` or `~purged`. A *note* here is the member's local entry for a marked row
  * (src/core/replica/trash/trash-notes.ts). A *run* here is one call of `Purge.run`.
  */
 import { keysPrefix } from '../../../../crdts/encoding/path.ts';

@@ -6,8 +6,8 @@
  * tests the rows that it finds, so it is right meanwhile. The wildcard is stored in the row's batch, so it survives a crash.
  * The row's other indexes are never deferred, because rules and unique fields rely on them being fast.
  *
- * A *set* is an index set, and a row's *name* is the rest of its key (src/core/replica/data/index-sets.ts). The
- * wildcards are stored keys, so changing one needs a new `WORDS_VERSION` (signature.ts).
+ * A *set* is an index set, and a row's *name* is its key after the set's prefix (src/core/replica/data/index-sets.ts).
+ * The wildcards are stored keys, so changing one needs a new `WORDS_VERSION` (signature.ts).
  */
 import { endOfKeys } from '../../../../crdts/ordered/stored-map.ts';
 import type { WordBudget } from '../../../core/replica/data/index-sets.ts';

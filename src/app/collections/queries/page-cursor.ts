@@ -2,8 +2,8 @@
  * Result pages, and the cursors between them. A cursor holds the values by which the last row of a page was sorted. It
  * therefore stays valid when that row changes or goes, and on every device. It is safe in a URL, but not secret.
  *
- * Apps keep cursors and pass them to other releases. So the format must stay readable: the name of the order, and the
- * letters of `textOf`.
+ * Apps keep cursors and pass them to other releases. So the format must stay readable. That includes the result of
+ * `nameOfOrder` and the letters of `textOf`.
  */
 import { isSameArray } from '../../live/sharing.ts';
 import { type ValidRow, rowOfValues, valueIn } from './row-list.ts';

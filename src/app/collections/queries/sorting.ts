@@ -1,8 +1,8 @@
 /**
  * The order of values, and the syntax that `orderBy` and the declaration of an index share.
  *
- * Stored indexes have the same order of values (src/app/collections/indexes/keys.ts), so the two must change together.
- * `POSITION` and `RELEVANCE` appear in the cursors that apps keep (page-cursor.ts).
+ * Stored indexes have this order with the locale 'binary' (src/app/collections/indexes/keys.ts), so the two must change
+ * together. `POSITION` and `RELEVANCE` appear in the cursors that apps keep (page-cursor.ts).
  */
 import { HearsayError } from '../../../../crdts/errors/error.ts';
 import type { Shape } from '../schema/column.ts';

@@ -9,8 +9,8 @@
  * The id stays so that a delete by the same device counts, although that device has never seen the first seed.
  *
  * A *seed* is one device's write of a starter row (src/app/collections/seeds/seed.ts). Its *marker* is a register
- * beside the row, which outlasts a delete (crdts/rows/seed-marker.ts). A value is *entered* if its timestamp has the
- * rank of a user's write, which that of a default lacks (crdts/causality/timestamp.ts).
+ * beside the row, which outlasts a delete (crdts/rows/seed-marker.ts). A value is *entered* unless it has one of the
+ * timestamps that are reserved for defaults and restored values (crdts/causality/timestamp.ts).
  */
 import { isEntered } from '../../../../crdts/causality/timestamp.ts';
 import { ofKind, TOMBSTONE } from '../../../../crdts/records/record.ts';

@@ -8,7 +8,7 @@
  * between spaces, and each write would move all rows of a live query and outdate its cursors.
  *
  * A *passage* is the text of one field, or of one element of it (row-text.ts). Cursors hold ranks
- * (src/app/collections/queries/page-cursor.ts), so a change to the numbers misplaces those that apps have kept.
+ * (src/app/collections/queries/page-cursor.ts). If the ranks change, a kept cursor continues at the wrong row.
  */
 import type { Passage } from './row-text.ts';
 import { fold, isUnspaced } from './words.ts';

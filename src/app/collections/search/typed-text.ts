@@ -1,8 +1,9 @@
 /**
  * Turns what a user has typed into the keys to look up, the test of a row, and the row's rank.
  *
- * words.ts defines *word*, *key* and a *run* of characters without spaces. A *reading* is what an input method has not
- * converted yet (composing.ts), and a *passage* is the text of one field or element (row-text.ts).
+ * words.ts defines *word* and *key*. A *run* is a word in a script that has no spaces, such as Chinese. A *reading* is
+ * what an input method has not converted yet (composing.ts), and a *passage* is the text of one field or element
+ * (row-text.ts).
  */
 import type { Shape } from '../schema/column.ts';
 import type { AnyRow } from '../reading/rows.ts';

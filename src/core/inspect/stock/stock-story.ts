@@ -5,7 +5,7 @@
  *     cellar  received 2, taken 3           share 0, overdrawn by 1
  *
  * A *holder* here is a shareholder, and a *line* is one counter of the ledger. stock-path.ts lists the signs of the
- * lines, and explains *generations*.
+ * lines, and stock-ledger.ts explains *generations*.
  */
 import { endOfPrefix, type Path } from '../../../../crdts/encoding/path.ts';
 import type { Entry } from '../../../../crdts/records/record.ts';

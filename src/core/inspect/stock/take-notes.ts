@@ -3,7 +3,7 @@
  * only sums. src/core/replica/stock/happened-takes.ts writes the notes.
  *
  * A note is a system record, so all holders of the space have it and no leaf does. It is only displayed. Its path and
- * its field names, which are `stock` and those of `HappenedTake` without the node's names, are stored.
+ * the names of its fields (`stock`, `atMs`, `holder`, `amount` and `keys`) are stored, so they must not change.
  */
 import { fromByteString } from '../../../../crdts/encoding/bytes.ts';
 import { crc32 } from '../../../../crdts/encoding/crc32.ts';

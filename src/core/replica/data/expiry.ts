@@ -69,7 +69,10 @@ export class Expiry {
     return page.map(({ path }) => path);
   }
 
-  /** Whether this node removes the record. A system record under any other prefix stays stored after it expires. */
+  /**
+   * Whether this node removes the record. An expired system record under any other prefix stays stored, unless its
+   * owner removes it, as compensation-notes.ts does.
+   */
   #isMine(path: Path): boolean {
     if (path.startsWith(OPERATIONS)) return true;
     if (this.#parts.turns === null) return false;

@@ -1,7 +1,8 @@
 /**
  * The items that src/runtime/backup/export.ts writes and import-items.ts reads.
  *
- * Their field names and types are those of export files (docs/reference/FORMATS.md), so they must not change.
+ * Their field names and the values of `type` are public, and must not change. Export files have them too, except for
+ * `lacksContents` (docs/reference/FORMATS.md).
  */
 import type { ParsedPath } from '../../../../crdts/encoding/path.ts';
 import type { Value } from '../../../../crdts/encoding/value.ts';

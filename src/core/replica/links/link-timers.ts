@@ -5,8 +5,9 @@
  * a crowd of links to leaves shares a fixed interval instead. Links to members always get exact times. A quiet link without
  * work notes its next time once, and the loops skip it until then (`Link.idleUntilMs`).
  *
- * A *crowd* is more than `SHARED_TIMER_LINKS` active links to leaves (links.ts). A *parked* link leads to a leaf that
- * has nothing to receive (parking.ts), and the other links are *awake*. heartbeats.ts explains *rests*.
+ * A *parked* link leads to a leaf that has nothing to receive (parking.ts), and the other links are *awake*. A *crowd*
+ * is more than `SHARED_TIMER_LINKS` (links.ts) links to leaves that are awake or in `Parking.busy`. heartbeats.ts
+ * explains *rests*.
  */
 import type { Core, Now } from '../../sync/core.ts';
 import type { Link } from '../../sync/link.ts';

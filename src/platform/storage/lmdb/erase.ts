@@ -1,8 +1,8 @@
 /**
  * Removes a store's files, and those of its spaces. The directory stays, and so does everything else in it.
  *
- * A store with spaces is several stores (space-directories.ts). While they are removed, the marker `DESTROYED_FILE`
- * exists, so that `finishErasure` can complete the removal after a crash.
+ * On a leaf, each named space is a store of its own (space-directories.ts). While those are removed, the marker
+ * `DESTROYED_FILE` exists, so that `finishErasure` can complete the removal after a crash.
  */
 import { rmdir, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';

@@ -1,9 +1,9 @@
 /**
  * The metrics of members and links. Up to `PEERS_MAX` members have series of their own.
  *
- * Their names, labels and label values are public (src/platform/telemetry/metrics.ts). A string such as `verdict:
- * alive` must equal the name under which the replica counts that event. A name that nothing counts reads as 0, without
- * an error.
+ * Their names, labels and label values are public (src/platform/telemetry/metrics.ts). A string such as
+ * `verdict: alive` must equal the name under which the replica counts that event. A name that nothing counts reads as
+ * 0, without an error.
  */
 import type { ReplicaStatus } from '../../../core/replica/contract.ts';
 import { counter, gauge, type Metric, type Read, type Sample } from './metric.ts';

@@ -24,8 +24,8 @@ const ACCESS_KEY = 'h\0\0m';
 const UNKNOWN = { read: [''], write: [''] };
 
 /**
- * Only `authorize` takes away what it has granted. A refusal that does not come from `authorize` (`isFromApp` is false)
- * means that the member was started without that function, so the leaf ignores it.
+ * Only `authorize` takes away what it has granted. So if the known rights came from it (`isFromApp`), the leaf ignores
+ * a refusal that does not, such as one from a member that was started without that function.
  */
 const isIgnored = (access: SpaceAccess, known: SpaceAccess | null): boolean =>
   known?.isFromApp === true && !access.isFromApp && access.read.length === 0;

@@ -14,7 +14,7 @@ import { askLost } from './ask-lost.ts';
 import { ChannelNetwork } from './channel-network.ts';
 
 const ANSWER_MS = 60_000;
-/** The node id for a channel that concerns no single space. The member decides on those by the token alone. */
+/** The node id for a channel that concerns no single space. Such a channel depends only on the token. */
 const NOBODY = '0'.repeat(32);
 
 export class SharedNetwork {

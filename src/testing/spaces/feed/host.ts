@@ -4,7 +4,7 @@
  * The default space is not simulated. The named space `HOME` takes its place, and every member keeps it open. So the marks
  * of a feed are stored by real replicas and quorums, and suffer the same faults as the data.
  *
- * A *mark* is the clock up to which a feed has delivered a space. docs/internals/FEED.md explains marks and sessions.
+ * A *mark* says how far a feed has delivered a space. docs/internals/FEED.md explains marks and sessions.
  */
 import { setMaxListeners } from 'node:events';
 import type { Clock } from '../../../../crdts/causality/clock.ts';

@@ -44,7 +44,7 @@ export async function feedUnderFaults(world: World): Promise<void> {
   for (let count = random.int(2); count > 0; count--) world.addLeaf('s3');
   world.gossipShare = random.pick([0.1, 1]);
   network.lateShare = random.pick([0, 0, 0.02]);
-  // With `position`, only one consumer runs. A second one would pass the stored position before it waits for the lease,
+  // With `position`, only one consumer runs. A second one would read the stored position before it waits for the lease,
   // and that position would be outdated by the time that it gets the feed.
   for (let count = resuming === 'position' ? 1 : random.between(1, 2); count > 0; count--) consumers.start();
   const endWorkload = startWorkload(world, [...SPACES, OTHER], 200);

@@ -1,8 +1,8 @@
 /**
  * The form control of a described field, with its hint or its error below it.
  *
- * A field or row is *described* if the app's published schema has its collection. src/core/schema/description.ts
- * defines the properties of a description. A *draft* is the kind of control and its text (field-drafts.ts).
+ * A field is *described* if the app's published schema lists it. src/core/schema/description.ts defines the properties
+ * of a description. A *draft* is the kind of control and its text (field-drafts.ts).
  */
 import type { VNode } from 'preact';
 import { useId } from 'preact/hooks';

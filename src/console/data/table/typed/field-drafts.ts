@@ -2,8 +2,8 @@
  * Converts a described field to the text of its control, and back. The description chooses the control. A stored value that
  * this control would change, such as a number in a text field, is edited as JSON instead.
  *
- * A field or row is *described* if the app's published schema has its collection. src/core/schema/description.ts
- * defines the properties of a description. A *backfill* is the app's way to give a value to rows that lack one
+ * A field is *described* if the app's published schema lists it. src/core/schema/description.ts defines the properties
+ * of a description. A *backfill* is the app's way to give a value to rows that lack one
  * (src/app/collections/writing/backfill.ts).
  */
 import { fromJson, parseJson, toJson, type Value } from '../../../../api/client/index.ts';

@@ -1,9 +1,8 @@
 /**
- * Writes a form of a described row in one request. An edit has only the changed fields, as differences where they
- * merge.
+ * Writes a form of a described row in one request. An edit has only the changed fields.
  *
  * A row is *described* if the app's published schema has its collection (src/core/schema/description.ts). Counters,
- * stocks and sets are written as differences, so that concurrent changes survive (save.ts).
+ * stocks and sets are written as differences, so that concurrent changes survive.
  */
 import type { FieldEdit } from '../../../../../crdts/rows/row-layout.ts';
 import type { RemoteSpace, Value } from '../../../../api/client/index.ts';

@@ -7,8 +7,8 @@
  *
  * Known limit: a chain that has been reset here may still grow on its writer, and nothing tells by how much.
  *
- * A *chain* is one writer's running totals in a counter (crdts/types/counter.ts). In identifiers, a *mark* is what a
- * reset tombstone lists for a chain.
+ * A *chain* is one writer's running totals in a counter (crdts/types/counter.ts). `readMark` returns the chains that
+ * a reset tombstone lists, and each variable `mark` in this file is one of those chains.
  */
 import type { Clock } from '../../../../../crdts/causality/clock.ts';
 import type { Actor } from '../../../../../crdts/causality/dot.ts';

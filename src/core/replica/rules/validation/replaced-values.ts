@@ -29,7 +29,7 @@ import { type Digest, DIGEST_BYTES, type Digests } from './digests.ts';
 import { isCounter } from './rule.ts';
 import { except } from '../compensation/values.ts';
 
-/** A stored key. Two bytes and the table's suffix follow it, so each table has 65,536 buckets of 32 bytes. */
+/** A stored key prefix. Two bytes and the table's suffix follow it, so each table has 65,536 buckets of 32 bytes. */
 const BUCKETS: Key = 'h\0\0y';
 
 const [BY_TIME, BY_VALUE] = ['', 'v'];
