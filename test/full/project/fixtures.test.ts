@@ -366,7 +366,7 @@ describe("the first format of a leaf's history and refusals", () => {
       version: 1,
       bytes: 109,
       time: 1_800_000_001_000_000,
-      runs: [{ from: 3, to: 3 }],
+      ranges: [{ from: 3, to: 3 }],
     });
   });
 
