@@ -1,4 +1,10 @@
-/** `hearsay compact`: rewrites a stopped node's data file without its free pages, or salvages a corrupt one. */
+/**
+ * `hearsay compact`: rewrites a stopped node's data file without its free pages. With `--salvage`, it rewrites a
+ * corrupt file, and reports what was lost. The library's `compact` does the work, and this file prints the result.
+ *
+ * Scripts rely on the `--json` output (docs/reference/CLI.md), so its fields, including those of `Lost`, must not be
+ * renamed or removed.
+ */
 import { compact, type Lost } from '../../src/index.ts';
 import { jsonText } from '../output/controls.ts';
 import { EXIT, Failure } from '../output/failure.ts';

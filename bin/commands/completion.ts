@@ -42,6 +42,10 @@ const flagsOf = ({ short, long }: Option): string[] => [short, long].filter((fla
 /** The kind of value that follows an option. */
 type Value = { readonly words: readonly string[] } | 'file' | 'directory' | 'other';
 
+/**
+ * Returns undefined for an option that takes no value. The placeholder in the option's definition (bin/definitions)
+ * decides whether paths are completed: it must be named `file` or `directory`, as in `--dir <directory>`.
+ */
 function valueOf({ argChoices, flags }: Option): Value | undefined {
   const [, name] = /[<[]([^.\]>]+)/.exec(flags) ?? [];
   if (name === undefined) return undefined;

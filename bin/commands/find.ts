@@ -1,4 +1,9 @@
-/** `hearsay find`: lists records that have conflicts, are large, or expire soon. */
+/**
+ * `hearsay find`: lists records that have conflicts, are large, or expire soon. bin/definitions/inspect.ts defines its
+ * options. `GET /v1/find` does the search, and has the defaults of `--bytes` and `--within`.
+ *
+ * With `--json`, it prints each item as the route returns it. Scripts rely on that output (docs/reference/CLI.md).
+ */
 import type { Found } from '../../src/api/client/index.ts';
 import { bytesText } from '../formats/format.ts';
 import { note, print, printJson } from '../output/output.ts';
@@ -10,11 +15,13 @@ import { checkFreshness } from '../access/freshness.ts';
 
 export interface FindOptions extends NodeOptions, PageOptions {
   readonly prefix?: string;
+  /** For `find large`: the minimum size of a record. */
   readonly bytes?: number;
-  /** ms */
+  /** For `find expiring`: how far to look ahead, in ms. */
   readonly within?: number;
 }
 
+/** `what` is `conflicts`, `large` or `expiring`. */
 export async function find(what: string, { json, prefix, bytes, within, ...options }: FindOptions): Promise<void> {
   await using source = await sourceOf(options);
   await checkFreshness(source, options);
@@ -39,8 +46,10 @@ export async function find(what: string, { json, prefix, bytes, within, ...optio
   warnOfWildcards(prefix ?? '', 'hearsay find --prefix');
 }
 
+/** The heading of the last column, by `what`. `find large` has none. */
 const HEADS: Readonly<Record<string, string>> = { conflicts: 'VALUES', expiring: 'EXPIRES' };
 
+/** Returns the last column. `versions` counts all concurrent values, and `values` has those that fit the response. */
 function detailOf({ values, versions = 0, expiresMs, isDamaged }: Found['items'][number]): string {
   if (isDamaged === true) return '(damaged)';
   if (expiresMs !== undefined) return timeText(expiresMs);

@@ -1,4 +1,10 @@
-/** Definitions of the read-only monitoring commands. */
+/**
+ * Defines the options and help of the read-only monitoring commands. Each action imports its implementation when it
+ * runs, so that other commands do not load it (bin/program.ts). So import only types from bin/commands at the top.
+ *
+ * The names of commands and options are public, and must keep working. docs/reference/CLI.md is generated from the help
+ * texts, and says how to regenerate it.
+ */
 import { type Command, Option } from 'commander';
 import { parseCount, parseInterval } from '../input/arguments.ts';
 import type { ListOptions } from '../commands/data.ts';

@@ -4,7 +4,10 @@ import { checkOf } from '../../src/api/diagnosis/diagnosis.ts';
 import { warningsOf } from '../../src/api/diagnosis/warnings.ts';
 import { oneLine } from '../output/output.ts';
 
-/** With `check`, returns only the warnings that `doctor` lists under that name. */
+/**
+ * Returns one line per warning: the problem, and what to do about it. `oneLine` is needed because a warning contains
+ * the names of other nodes unescaped. With `check`, returns only the warnings that `doctor` lists under that name.
+ */
 export const warningLines = (status: Status, check?: string): string[] =>
   warningsOf(status)
     .filter(({ kind }) => check === undefined || checkOf(kind) === check)

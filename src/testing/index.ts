@@ -2,6 +2,9 @@
  * `hearsay/testing`: simulated clusters. `testApp`, `testConvergence` and `testAgreement` are for apps built on the store.
  * The other exports are the simulators that test hearsay itself, for anyone who wants to search for bugs in it.
  */
+
+// Every export here is public, including the simulators, so none may be renamed or removed (docs/lan/UPGRADING.md).
+// test/full/project/surface/exports.txt lists them.
 export type { AppStore } from '../api/store/app-store.ts';
 export {
   AGREEMENT_PROFILES,

@@ -2,7 +2,12 @@
  * What each member that serves a web app tells the others about it. `doctor` compares these reports.
  *
  * A report is stored as JSON in a replicated record, and is part of `GET /v1/status`. So its field names must not
- * change. src/api/store/app-reports.ts reads it, and drops the fields that it does not know.
+ * change. src/api/store/app-reports.ts reads it, and drops the fields that it does not know. A new field must be
+ * added there and in src/api/http/routes/app-servers.ts, and the reports of earlier releases will lack it.
+ *
+ * src/api/store/app-server.ts writes the report. The *shared name* is the multicast DNS name (`--mdns-name`) under
+ * which several members serve the app. src/api/http/static/app-files.ts computes the digests, and `library` is null if
+ * it cannot list the files of the browser build.
  */
 import type { LanAddress } from '../../platform/discovery/contract.ts';
 

@@ -65,7 +65,10 @@ export async function request<Answer extends object>(
 /** The prefix is part of the stored format of documents, and must match `CHUNKS` in crdts/documents/chunk-path.ts. */
 export const isDocumentField = (name: string): boolean => name.startsWith('~doc:');
 
-/** Returns true for the fields in which a list, a document or a stock is stored. */
+/**
+ * Returns true for the map fields in which a list, a document or a stock is stored. The console refuses these names for
+ * a new field.
+ */
 export const isReserved = (name: string): boolean => isListField(name) || isDocumentField(name) || isStockField(name);
 
 /**

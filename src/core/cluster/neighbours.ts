@@ -12,6 +12,9 @@
  * Members that see the same cluster choose each other, without a message. One ring alone connects them all, and the other two
  * make the paths short: three or four hops among 200. When a member joins or fails, only those next to it choose anew.
  *
+ * The choice is neither stored nor sent. If two members choose differently, as two releases might, the link between
+ * them stays quiet. That delays gossip, but loses no data.
+ *
  * Source: Suresh et al., *Stable and Consistent Membership at Scale with Rapid* (2018), for the rings.
  */
 
@@ -20,7 +23,10 @@ export const WATCHED_ALL_MAX = 9;
 
 /** Each ring adds two neighbours. With fewer, one hung member is noticed by too few; more add idle traffic. */
 const RING_COUNT = 3;
-/** Hexadecimal digits of an id that one ring skips more than the ring before. */
+/**
+ * Ring `r` (from 0) sorts the ids by their hexadecimal digits from position `r * RING_DIGITS` on. An id has 32 digits,
+ * so a fifth ring would have the same order as the first.
+ */
 const RING_DIGITS = 8;
 
 /** Returns the neighbours of `self` among `others`, which must not contain it. */

@@ -6,7 +6,18 @@
  * accepts every value that the validator accepts, and says if it may accept more. A member whose rules have the
  * collection runs the validators themselves (`FieldCode`).
  *
- * This is a stored format (published.ts). Add only optional properties, because earlier releases ignore them.
+ * The comments below use these terms:
+ *
+ * - A field has a *stored* value, and the app *shows* what the field's validator returns for that value. A *converted*
+ *   field also has a function from the shown value back to the stored one (src/app/collections/schema/conversion.ts).
+ * - A *backfill* writes a value into the rows in which a field is empty (src/app/collections/writing/backfill.ts).
+ * - *Rules* are the write rules of a member. With `isStrict`, they refuse a field that the collection does not declare.
+ *   With `isClosed`, they refuse a key that the app's schema does not declare.
+ *
+ * `CollectionDescription` and the types in it are public, and a stored format (published.ts). Add only optional
+ * properties, because earlier releases ignore them, and add a check for each to well-formed.ts. A new item in
+ * `FIELD_TYPES` or `VALUE_KINDS`, or a new `onDelete`, is not ignored: an earlier release leaves out the whole
+ * collection that uses it. `Reading`, `FieldCode` and `KnownCollection` are never stored.
  */
 import type { Value } from '../../../crdts/encoding/value.ts';
 
@@ -93,7 +104,7 @@ export type CollectionDescription = {
   readonly files: readonly string[];
 };
 
-/** A value, which is undefined for an empty field, or the reason why there is none. */
+/** The result of validating or converting a value: the value (undefined for an empty field), or why it is invalid. */
 export type Reading =
   { readonly value: unknown; readonly issue?: undefined } | { readonly value?: undefined; readonly issue: string };
 
@@ -107,10 +118,11 @@ export interface FieldCode {
   readonly storedDefault?: (() => Value | undefined) | undefined;
 }
 
+/** A description in memory, with the app's code for its fields if this process has that code. */
 export interface KnownCollection {
   readonly description: CollectionDescription;
   /** By the name of the field in the app. Absent for a description that was stored or sent. */
   readonly code?: ReadonlyMap<string, FieldCode> | undefined;
-  /** This member's rules refuse missing parents and taken unique values. */
+  /** True if this member's rules refuse a reference to a missing row, and a unique value that another row has. */
   readonly hasRowRules?: boolean | undefined;
 }

@@ -5,7 +5,13 @@
  *     share ─▶ every link ─▶ receiver: is it new? ─▶ effect `presence`, and forward to every other link
  *
  * Each author numbers its updates, so duplicates and outdated updates are dropped. Lost updates are not resent. Authors
- * repeat their state periodically, and disappear for others after a period of silence (documents/presence.ts).
+ * repeat their state periodically, and disappear for others after a period of silence (src/app/documents/presence.ts).
+ * An *author* is one participant, not a node. `PresenceUpdate` is sent as the message `presence`, so its fields are
+ * part of the protocol (src/core/protocol/codec.ts). The limits in this file are local to each replica.
+ *
+ * Only members forward. A link is *watched* unless it leads to a member that is not a neighbour of this one
+ * (src/core/replica/links/quiet-links.ts). A link with nothing to do may *rest*, which means that its heartbeats become
+ * rare (src/core/replica/links/heartbeats.ts). Presence keeps watched links from resting.
  *
  * ⚑ bounded: input from each peer is rate-limited, and nothing is sent to a silent peer.
  */
@@ -23,6 +29,7 @@ const KNOWN_MS = 60_000;
 /** A peer that has been silent for this many heartbeats gets no updates, so that none pile up for it. */
 const SILENT_BEATS = 3;
 
+/** What one peer has used of its rate limit. */
 interface Taken {
   /** Bytes received in the second that began at `sinceMs`. */
   bytes: number;
@@ -50,8 +57,10 @@ export class Presence {
     this.#broadcast(update, null, now);
   }
 
+  /** Delivers and forwards a peer's update, unless it is a duplicate, is not permitted, or exceeds the rate limit. */
   receive(link: Link, update: PresenceUpdate, now: Now): void {
     const path = toByteString(update.path);
+    // Only a link to a leaf has `rights`. A leaf may send presence only for the keys that it may write.
     const isAccepted = this.#core.isHeldHere(path) && (link.rights?.isTrustedFor(path) ?? true);
     if (!isAccepted || !this.#hasRoom(link, update, now)) return this.#core.count('presence: passed over');
     if (link.isWatched) link.heartbeat.keepActive(now.monoMs + this.#core.pace.silenceMs);
@@ -61,23 +70,28 @@ export class Presence {
     if (this.#core.role === 'member') this.#broadcast(update, link, now);
   }
 
+  /** `source` is the link on which the update has arrived, or null if its author is on this replica. */
   #broadcast(update: PresenceUpdate, source: Link | null, { monoMs }: Now): void {
     const path: Path = toByteString(update.path);
     const author = toByteString(update.author) + path;
     const silentMs = SILENT_BEATS * 1_000 * this.#core.detector.heartbeatS;
-    // An idle space has no channels to its other holders. They get the author's next repeat.
+    // An idle named space has no channels to its other holders, so `demand` asks for them. They open too late for this
+    // update, and those holders get the state when the author repeats it.
     if (this.#core.role === 'member') this.#core.space?.demand();
     for (const link of this.#linksAt(path)) {
       if (!link.isReady || !link.queue.isHelloSent || !link.wants(path)) continue;
-      // In a large cluster, the first member tells all, and the others only their neighbours.
+      // The first member that has an update sends it on all its links. A member that has got the update from another
+      // member forwards it only on watched links, so that a large cluster does not send it between every pair.
       if (!link.isWatched && source?.info?.role === 'member') continue;
-      // Users see each other, so a dead link must be noticed quickly.
+      // Users are watching each other's updates, so keep heartbeats frequent, which reveals a dead link quickly.
       if (link.isWatched) link.heartbeat.keepActive(monoMs + this.#core.pace.silenceMs);
+      // A peer that has announced a rest is expected to be silent for that much longer (`peerRestMs`).
       if (link !== source && link.hasRoom && monoMs - link.lastReceivedMs < silentMs + link.heartbeat.peerRestMs)
         link.queue.sendPresence(author, update, monoMs);
     }
   }
 
+  /** Returns false for a duplicate or outdated update. Otherwise it records the update's number in `#known`. */
   #isNew({ path, author, number }: PresenceUpdate, { monoMs }: Now): boolean {
     const name = toByteString(author) + toByteString(path);
     const last = this.#known.get(name);
@@ -91,6 +105,10 @@ export class Presence {
     return true;
   }
 
+  /**
+   * Counts a received update against the peer's rate limit, and returns whether it is within that limit. This is
+   * unrelated to `Link.hasRoom`, which concerns the send queue.
+   */
   #hasRoom(link: Link, { path, body }: PresenceUpdate, { monoMs }: Now): boolean {
     const taken = this.#taken.get(link) ?? { bytes: 0, sinceMs: monoMs };
     this.#taken.set(link, taken);

@@ -5,13 +5,20 @@ import { HearsayError } from '../../../crdts/errors/error.ts';
 import { messageOf } from '../../platform/storage/refusals.ts';
 import { type BackupHeader, readBackup } from './format.ts';
 
-/** Checks only the header and the end marker. Throws like `readBackup`. */
+/**
+ * Returns the header of a backup. It checks only the header and the file's last line, so the records may still be
+ * corrupt. Throws `FileUnreadable`, and the errors of `readBackup`.
+ */
 export async function headerIn(file: string): Promise<BackupHeader> {
   await refuseCutOff(file);
   for await (const piece of readBackup(chunksOf(file), file)) if (piece.type === 'header') return piece.header;
   throw new HearsayError('BackupBroken', `${file} is empty. Use another backup.`, { file });
 }
 
+/**
+ * Throws `BackupBroken` unless the file ends with the last line of a backup, which must match `END_MARK` in format.ts.
+ * `headerIn` stops reading after the header, so it would not otherwise notice a truncated file.
+ */
 async function refuseCutOff(file: string): Promise<void> {
   const handle = await open(file, 'r').catch((cause: unknown) => Promise.reject(unreadable(file, cause)));
   try {

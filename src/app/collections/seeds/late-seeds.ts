@@ -1,11 +1,19 @@
 /**
- * Finishes the delete of a starter row that another device's seed has outlived (crdts/rows/seed-marker.ts).
+ * Removes a starter row that a user has deleted, and that a *late seed* has brought back. A *seed* is one device's
+ * write of a starter row (seed.ts). It is late if it is concurrent with the delete, which therefore did not remove it.
  *
- * Every replica that has called `seed` for the row does this. Rules take such a row for deleted, so they allow it to anybody.
- * A marker may arrive before its id, so this acts only while the store lacks no cause of what it holds.
+ * Each seed writes a dot to the row's `id`, and one to a *marker* that deletes leave in place. A marker without its id
+ * therefore proves a delete (crdts/rows/seed-marker.ts). But a marker may also just have arrived before its id. So rows
+ * are examined only while the store is *settled*: it lacks no cause of anything that it holds (src/app/live/source.ts).
  *
- * If the row was edited, only its `id` is removed. The rest is then like any edit that has met a delete: its writer
- * lists it as unsaved, and src/app/collections/writing/leftovers.ts removes it.
+ * Every replica that has called `seed` for the row removes it. Write rules treat such a row as deleted already, so they
+ * allow the removal to any user.
+ *
+ * If the row was edited, only its `id` is removed. The other fields are then like any edit that was concurrent with a
+ * delete: their writer lists them as unsaved, and src/app/collections/writing/leftovers.ts removes them.
+ *
+ * This file may run on a store of another release, so the members that it uses on the host are frozen
+ * (src/api/store/frozen-names.ts).
  */
 import { removalsUnder } from '../../../../crdts/handles/host.ts';
 import { hostOf } from '../../../../crdts/handles/host-owner.ts';
@@ -32,11 +40,14 @@ export function removeLateSeeds(table: Table, id: string): void {
 
 class LateSeeds {
   readonly #source: Source;
-  /** The map of each starter row, by the paths of its id and its marker. */
+  /** The path of each starter row's map, by the path of the row's id and by that of its marker. */
   readonly #maps = new Map<Path, Path>();
   /** The rows to examine once the store is settled. */
   readonly #due = new Set<Path>();
-  /** The ids that this run has tried to remove. A member of an earlier release may refuse that, and must not be asked for ever. */
+  /**
+   * For each row, the timestamps of the dots that its `id` had when this process last tried to remove it. A member of
+   * an earlier release may refuse the removal and restore the `id`. Without this map, the attempts would never end.
+   */
   readonly #tried = new Map<Path, string>();
   #isScheduled = false;
 
@@ -64,11 +75,16 @@ class LateSeeds {
     });
   }
 
-  /** Returns false if it is too early. A step follows then. */
+  /**
+   * Removes the row if only late seeds keep it. Returns false if the store may lack data that decides this. The row
+   * then stays in `#due`, and is examined again after the source's next *step*, in which it reports a change.
+   */
   #examine(map: Path): boolean {
     const source = this.#source;
     const host = hostOf(source.store);
     try {
+      // A *widened* leaf has begun to hold more key prefixes, and may still lack their records
+      // (crdts/engine/earlier-clocks.ts). `observed` is undefined once the store is destroyed.
       if (!source.isSettled || source.isLoading || host.context?.observed?.engine.isWidened !== false) return false;
       if (!hasOutlivedDelete(host, map)) return true;
       const ids = ofKind(host.entries(map + ID_SUFFIX), 'live')
@@ -76,9 +92,12 @@ class LateSeeds {
         .sort((a, b) => a - b)
         .join();
       if (this.#tried.get(map) === ids) return true;
+      // The flag `~purged` must stay until members have removed the row's children
+      // (src/app/collections/writing/trash.ts).
       const removals = isOn(host.entries(map + EDITED_SUFFIX), 0)
         ? [removeRecord(map + ID_SUFFIX)]
         : removalsUnder(host, map).filter(({ path }) => path !== map + PURGED_SUFFIX);
+      // The user has not made this write, so undo histories leave it out.
       unrecorded(source, () => host.write(removals)).catch(() => {});
       this.#tried.set(map, ids);
     } catch {

@@ -3,6 +3,9 @@
  * router (request-router.ts) that only a member has. A leaf asks its members, and leaves it to them to find the
  * shareholders.
  *
+ * A *stock* is a bounded counter. Its amount is divided into *shares* (escrow), and a *shareholder* is a replica that
+ * has one (crdts/stocks/stock-ledger.ts). escrow-rpcs.ts defines the messages, and the *hops* that they carry.
+ *
  * For example, a request lacks 8. The members B and C have 5 and 4, and a linked leaf has 6. This member asks B for 8
  * and, at the same time, C for the 3 that B cannot cover. It does not ask the leaf, because the members have enough.
  */
@@ -45,6 +48,7 @@ export class ShareholderRpcs {
    * reach. Only the first member that handles a request does so, which limits the number of hops.
    */
   needsRelay(request: EscrowRequest, ledger: Ledger): boolean {
+    // A local request and a leaf's request begin with `HOPS_MAX` hops. A request that a member has relayed has fewer.
     const isFirstMember = request.hops >= HOPS_MAX;
     return (
       isFirstMember && this.#shareholdersFor(request, ledger).some((shareholder) => !this.#shares.isLinked(shareholder))
