@@ -155,12 +155,15 @@ interface FeatureMessage {
   readonly message: object;
 }
 
+/** What 0.1.0c called these decoded fields. Their names are not transmitted. */
+const OLD_NAMES: Record<string, string> = { bootstrap: 'founding', bootstraps: 'foundings', isBootstrap: 'isFounding' };
+
 function plain(value: unknown): unknown {
   if (typeof value === 'bigint') return `${value}`;
   if (value instanceof Uint8Array) return hex(value);
   if (Array.isArray(value)) return value.map(plain);
   if (typeof value !== 'object' || value === null) return value;
-  return Object.fromEntries(Object.entries(value).map(([name, field]) => [name, plain(field)]));
+  return Object.fromEntries(Object.entries(value).map(([name, field]) => [OLD_NAMES[name] ?? name, plain(field)]));
 }
 
 test.each(jsonOf<FeatureMessage[]>('feature-messages'))(
