@@ -31,7 +31,7 @@ export interface ClusterRestoreOptions {
   readonly key?: ClusterKey | string | undefined;
   /** Accepts another key than the backups name, or none. For a key that has changed since the backup, or is lost. */
   readonly skipsKeyCheck?: boolean | undefined;
-  /** Restores although a newer backup is damaged, or slots of spaces are missing. */
+  /** Restores although a newer backup is corrupt, or slots of spaces are missing. */
   readonly allowsIncomplete?: boolean | undefined;
   /** Opens the recovery window, in which devices return what the backups lack. `{}` has the defaults. Default: no window. */
   readonly recovery?: RecoveryOptions | undefined;

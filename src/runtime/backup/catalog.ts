@@ -217,7 +217,7 @@ class Verifier {
   /** `corrupt` is undefined if the file before `next` was not found. */
   #failureOf(corrupt: Listed | undefined, next: Listed): Failed {
     if (corrupt !== undefined) return { path: corrupt.path, error: this.#read.get(corrupt) as HearsayError };
-    const text = `${next.path} continues a backup that is missing or damaged.`;
+    const text = `${next.path} continues a backup that is missing or corrupt.`;
     return { path: next.path, error: new HearsayError('BackupBroken', text, { file: next.path }) };
   }
 

@@ -32,7 +32,7 @@ export interface ClusterRestorePlan {
   readonly hasAgreement: boolean;
   /** `unchecked`: the backups do not tell which key the cluster had, or the check was skipped. */
   readonly key: 'matches' | 'unchecked' | 'none';
-  /** False if a backup is damaged, or slots of spaces are missing. */
+  /** False if a backup is corrupt, or slots of spaces are missing. */
   readonly isComplete: boolean;
 }
 

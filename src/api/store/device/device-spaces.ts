@@ -279,7 +279,7 @@ export class DeviceSpaces<Space extends Loaded> extends Opaque implements Device
     const saved = this.#waiters.wait(Symbol('saved'), options, () => {
       const { timeoutMs } = options;
       const { unsent } = this.status();
-      const text = `${unsent} written records or files are on no member after ${timeoutMs} ms. See store.device.list().`;
+      const text = `${unsent} writes or files are on no member after ${timeoutMs} ms. See store.device.list().`;
       return new HearsayError('Timeout', text, { timeoutMs, unsent });
     });
     this.#settleWaits();
