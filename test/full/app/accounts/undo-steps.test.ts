@@ -125,6 +125,8 @@ describe('if a delete uncovers a value that had lost a conflict', () => {
     ['a move', 'after the sync', { task: 'd' }, { task: 'b' }, 'b'],
   ])('the undo is accepted, and shows that value (%s, %s)', async (_, when, ofAnn, ofBob, deleted) => {
     const { ann, bob, member, toBob } = await startWithConflict(ofAnn, ofBob);
+    // If Ann's leaf saw the delete without its undo, it would list her edit as unsaved and remove it.
+    await ann.pauseSync();
     const history = undoHistory(bob);
     collection(bob, tasks).delete(deleted);
     if (when !== 'offline') {
@@ -136,6 +138,8 @@ describe('if a delete uncovers a value that had lost a conflict', () => {
     await bob.synced();
     expect(reasonsOn(bob)).toEqual([]);
     expect(collection(member(), tasks).count().get()).toBe(3);
+    await ann.resumeSync();
+    await ann.synced();
     await expect
       .poll(() => [member(), ann, bob].map(rowsOn))
       .toEqual(Array(3).fill([TASK, { ...COMMENT, ...ofAnn }, PIN]));
