@@ -58,6 +58,12 @@ export const isRecoded = (isTerminal: boolean, platform: NodeJS.Platform = proce
 export const isLoopbackHost = (host: string): boolean =>
   host === 'localhost' || host === '::1' || /^127(\.\d+){1,3}$/.test(host) || host === '[::1]';
 
+/**
+ * Whether `start --host` counts as loopback, and so needs no key. Like `open`, it accepts any name that begins with
+ * `127.`, because existing nodes may listen on one such as `127.0.0.1.nip.io`.
+ */
+export const listensOnLoopback = (host: string): boolean => isLoopbackHost(host) || host.startsWith('127.');
+
 export const urlOf = (host: string, port: number, isTls = false): string =>
   `${isTls ? 'https' : 'http'}://${host.includes(':') ? `[${host}]` : host}:${port}`;
 
