@@ -7,16 +7,43 @@ import { lackText, secondText } from '../../src/api/diagnosis/freshness.ts';
 import { shownStatus } from '../../src/api/diagnosis/shown-status.ts';
 import { WORDING } from '../formats/freshness-text.ts';
 import { EXIT, Failure } from '../output/failure.ts';
-import { oneLine, warn } from '../output/output.ts';
+import { note, oneLine, warn } from '../output/output.ts';
 import type { Source, SourceOptions } from './source.ts';
 
-/** Warns on stderr, or throws `NotReady` with `--require-current`. */
-export async function checkFreshness({ client }: Source, { at, requireCurrent }: SourceOptions): Promise<void> {
+/**
+ * For `export` and `backup`, whose files a script takes for complete. If the node knows of writes that it lacks, the
+ * command goes on, and then exits with an error. Otherwise like `checkFreshness`.
+ */
+export async function checkCompleteness(source: Source, options: SourceOptions): Promise<void> {
+  const status = await checkFreshness(source, options);
+  if (status === undefined || !knowsOfMore(status)) return;
+  note(
+    `The result is incomplete, because ${oneLine(status.name)} knows of writes that it has not received.`,
+    'Repeat the command when "hearsay status" shows that it has caught up, or use another member.',
+  );
+  process.exitCode = EXIT.failed;
+}
+
+/** Whether a member has advertised writes that are overdue here. One that is only absent may have none. */
+function knowsOfMore({ freshness, members, progress }: Status): boolean {
+  if (freshness === undefined) return progress !== undefined;
+  return freshness.unheard.some(({ node, reason }) => {
+    const count = members.find((member) => member.node === node)?.peer?.eventsToReceive;
+    // In a first sync, the sender is not yet among the members.
+    return typeof count === 'number' ? count > 0 : reason === 'sending' && progress !== undefined;
+  });
+}
+
+/** Warns on stderr, or throws `NotReady` with `--require-current`. Returns the status that it has judged, if any. */
+export async function checkFreshness(
+  { client }: Source,
+  { at, requireCurrent }: SourceOptions,
+): Promise<Status | undefined> {
   // With `--at`, the command reads a backup, and `sourceOf` has already said when that was taken.
-  if (at !== undefined) return;
+  if (at !== undefined) return undefined;
   // The token may not allow the request.
   const status = await (requireCurrent ? client.status() : client.status().catch(() => undefined));
-  if (status === undefined) return;
+  if (status === undefined) return undefined;
   const lack = lackOf(shownStatus(status));
   const text = `${oneLine(status.name)} ${lack ?? 'runs a release that does not tell whether it is current'}.`;
   if (requireCurrent && (lack !== null || (status.role === 'member' && status.freshness === undefined))) {
@@ -24,6 +51,7 @@ export async function checkFreshness({ client }: Source, { at, requireCurrent }:
     throw new Failure(EXIT.failed, 'NotReady', text, { hint });
   }
   if (lack !== null) warn(text);
+  return status;
 }
 
 /** Returns null if nothing is known to be missing. A leaf knows only whether it is in step with a member. */

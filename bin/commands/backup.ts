@@ -13,7 +13,7 @@ import { note, printJson } from '../output/output.ts';
 import { Progress } from '../output/progress.ts';
 import { keepEarlier, replaceFile, sizeOf, targetOf } from '../output/output-file.ts';
 import { hasKeys, noteLeafSpaces, sourceOf, type NodeOptions, warnOfEmptySpace } from '../access/source.ts';
-import { checkFreshness } from '../access/freshness.ts';
+import { checkCompleteness } from '../access/freshness.ts';
 
 export interface BackupOptions extends NodeOptions {
   readonly dir?: string;
@@ -35,7 +35,7 @@ export async function backup(
       hint: 'Choose another file name. A restore needs both the earlier backup and the new one.',
     });
   await using source = await sourceOf(options);
-  await checkFreshness(source, options);
+  await checkCompleteness(source, options);
   await noteLeafSpaces(source, options);
   const isEmpty = await warnOfEmptySpace(source, options);
   const isGuarded = !allowEmpty && file !== '-' && (await sizeOf(target)) > 0;

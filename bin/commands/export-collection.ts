@@ -22,7 +22,7 @@ import { sourceOf } from '../access/source.ts';
 import { counted } from '../formats/spaces-text.ts';
 import { textLines } from '../input/text.ts';
 import { type ExportOptions, reportMissing } from './export.ts';
-import { checkFreshness } from '../access/freshness.ts';
+import { checkCompleteness } from '../access/freshness.ts';
 
 /** What the first and last lines of the node's response have said. */
 interface Frame {
@@ -37,7 +37,7 @@ export async function exportCollection(name: string, prefix: string, options: Ex
   const format = options.format ?? FILE_FORMATS.find((each) => out?.toLowerCase().endsWith(`.${each}`)) ?? 'jsonl';
   const target = out === undefined ? out : await targetOf(out, 'use "hearsay export" without --out');
   await using source = await sourceOf(options);
-  await checkFreshness(source, options);
+  await checkCompleteness(source, options);
   const chunks = await source.data.bytes('GET', '/v1/export', { query: { collection: name } });
   const frame: Frame = { columns: [], counts: { end: 0, orphans: 0, hidden: 0 } };
   const text = fileText(chunks, format, frame, target === undefined);

@@ -17,7 +17,7 @@ import { noteLeafSpaces, sourceOf, type NodeOptions, warnOfEmptySpace } from '..
 import { counted } from '../formats/spaces-text.ts';
 import { textLines } from '../input/text.ts';
 import { warnOfWildcards } from '../input/wildcards.ts';
-import { checkFreshness } from '../access/freshness.ts';
+import { checkCompleteness } from '../access/freshness.ts';
 
 export interface ExportOptions extends NodeOptions {
   readonly dir?: string;
@@ -35,7 +35,7 @@ export async function exportValues(
   if (format === 'json') throw usageFailure('--format json needs --collection.', 'For stored keys, use jsonl or csv.');
   const target = out === undefined ? out : await targetOf(out, 'use "hearsay export" without --out');
   await using source = await sourceOf(options);
-  await checkFreshness(source, options);
+  await checkCompleteness(source, options);
   await noteLeafSpaces(source, options);
   await warnOfEmptySpace(source, options);
   const chunks = await source.data.export(prefix, { files: files !== false && format !== 'csv' });
