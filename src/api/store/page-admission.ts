@@ -19,7 +19,7 @@ const FIELD_CHARS_MAX = 256;
 const WITH_KEY =
   'refused a web page of another origin; allow it with --cors, or with --address if a proxy publishes this node there';
 const WITHOUT_KEY =
-  'refused a web page; a node without a cluster key accepts only its own pages, at localhost or its IP address';
+  'refused a connection; a node without a cluster key accepts only its own pages and local programs, without a proxy';
 const NO_UPGRADE =
   'a WebSocket request arrived without its upgrade; a proxy must use HTTP/1.1 and forward Upgrade and Connection';
 

@@ -82,17 +82,18 @@ export interface Pages {
   readonly hasKey: boolean;
 }
 
-/**
- * Returns the reason why a page may not sync with this node. Returns undefined for allowed pages and other programs.
- */
+/** Returns the reason why a page or program may not sync with this node, or undefined if it may. */
 export function refusalOfUpgrade(
   request: IncomingMessage,
   { origins, isOfCluster, hasKey }: Pages,
 ): string | undefined {
   const origin = originOf(request);
   if (hasKey && origins.includes(origin ?? '')) return undefined;
-  if (!isForeignPage(request, hasKey)) return undefined;
-  // A page that another member has served may fail over to this node. Without a key, `Host` must be safe as well.
-  if (origin !== undefined && (hasKey || isOwnHost(request)) && isOfCluster?.(origin)) return undefined;
+  // Without a key, only loopback protects the data, and a proxy would let anyone join as a member.
+  const isProtected = hasKey || (isOwnHost(request) && !isProxied(request));
+  if (!isForeignPage(request, hasKey))
+    return isProtected ? undefined : 'This node has no key, so it syncs only at localhost. Start it with --new.';
+  // A page that another member has served may fail over to this node.
+  if (origin !== undefined && isProtected && isOfCluster?.(origin)) return undefined;
   return `A web page from ${origin ?? 'another site'} may not connect to this node${hasKey ? '' : ', which has no key'}.`;
 }

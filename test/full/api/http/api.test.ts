@@ -606,8 +606,16 @@ describe('Host and Origin checks', () => {
     const headers = { host: 'localhost:7717', origin: 'http://localhost:7717', 'sec-fetch-site': 'same-origin' };
     expect((await node.ask('/v1/status', { headers })).status).toBe(200);
     expect(refusalOfUpgrade(upgrade(headers), WITHOUT_KEY)).toBeUndefined();
-    expect(refusalOfUpgrade(upgrade({ host: 'nas.lan:7717' }), WITHOUT_KEY)).toBeUndefined();
+    expect(refusalOfUpgrade(upgrade({ host: 'localhost:7717' }), WITHOUT_KEY)).toBeUndefined();
   });
+
+  test.each([{ host: 'app.example' }, { host: 'localhost:7717', 'x-forwarded-for': '203.0.113.9' }])(
+    'a program syncs through a proxy only with a node that has a key: %j',
+    (headers: Record<string, string>) => {
+      expect(refusalOfUpgrade(upgrade(headers), WITHOUT_KEY)).toContain('has no key');
+      expect(refusalOfUpgrade(upgrade(headers), { ...WITHOUT_KEY, hasKey: true })).toBeUndefined();
+    },
+  );
 
   test("the checks use the client's address and the local address that it connected to", () => {
     const from = (
