@@ -5,6 +5,8 @@
  * `#device=Front&invite=hi1_…`, the first part names the token, and stays for the app to read unless the code is refused.
  */
 import { HearsayError } from '../../../crdts/errors/error.ts';
+import { openToken, proofOf } from '../../platform/auth/invitation-proof.ts';
+import { browserPrimitives } from '../platform/primitives.ts';
 import { keptToken, placeOf } from './kept-token.ts';
 
 const INVITE = /[#&]invite=(hi1_[\w-]+)/;
@@ -54,16 +56,22 @@ function prefixOf(join: readonly string[]): string {
 async function redeem(prefix: string, code: string, name: string): Promise<Answer | null> {
   const { platform } = globalThis.navigator;
   const device = new URLSearchParams(globalThis.location.hash.slice(1)).get('device')?.trim();
-  const body = JSON.stringify({ code, name: (device || `${name} ${platform}`.trim()).slice(0, 64) });
-  const headers = { 'content-type': 'application/json' };
-  try {
-    const response = await fetch(`${globalThis.location.origin}${prefix}/v1/invitations/redeem`, {
+  const post = (fields: object): Promise<Response> =>
+    fetch(`${globalThis.location.origin}${prefix}/v1/invitations/redeem`, {
       method: 'POST',
-      headers,
-      body,
+      headers: { 'content-type': 'application/json' },
+      body: JSON.stringify({ ...fields, name: (device || `${name} ${platform}`.trim()).slice(0, 64) }),
       ...(keptToken(name) !== undefined && { signal: AbortSignal.timeout(PATIENCE_MS) }),
     });
-    return prefix !== '' && response.status === 404 ? null : ((await response.json()) as Answer);
+  try {
+    const response = await post({ code: proofOf(browserPrimitives, code), isProof: true });
+    if (prefix !== '' && response.status === 404) return null;
+    // A member of 0.6.0 takes no proof.
+    if (response.status === 400) return (await (await post({ code })).json()) as Answer;
+    const answer = (await response.json()) as Answer;
+    if (!('token' in answer)) return answer;
+    const token = openToken(browserPrimitives, code, answer.token);
+    return token === undefined ? null : { token };
   } catch {
     return null;
   }

@@ -13,7 +13,9 @@
  */
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
 import { HearsayError } from '../../../crdts/errors/error.ts';
+import { CODE_PREFIX, MAC_BYTES, proofOf, sealToken, SIGNED_BYTES } from './invitation-proof.ts';
 import { type ClusterKey, derive } from './key.ts';
+import { nodePrimitives } from './node-primitives.ts';
 
 export interface Invitation {
   /** `hi1_…`. Secret until it is used. */
@@ -29,11 +31,8 @@ export interface UsedInvitations {
   add(id: string, expiresMs: number): PromiseLike<unknown>;
 }
 
-const PREFIX = 'hi1_';
 const CODE = /^hi1_[\w-]{40}$/;
 const EXPIRY_BYTES = 6;
-const SIGNED_BYTES = EXPIRY_BYTES + 9;
-const MAC_BYTES = 15;
 const VALID_MS = 24 * 60 * 60 * 1_000;
 
 /**
@@ -46,6 +45,7 @@ const TRIES_MS = 60_000;
 const ADDRESSES_MAX = 1_024;
 
 interface Verified {
+  readonly code: string;
   readonly id: string;
   readonly expiresMs: number;
 }
@@ -74,17 +74,20 @@ export class Invitations {
     const expiresMs = this.#now() + VALID_MS;
     const signed = randomBytes(SIGNED_BYTES);
     signed.writeUIntBE(expiresMs, 0, EXPIRY_BYTES);
-    const mac = macOf(this.#keys()[0] as ClusterKey, signed);
-    return { code: PREFIX + Buffer.concat([signed, mac]).toString('base64url'), expiresMs };
+    return { code: codeOf(this.#keys()[0] as ClusterKey, signed), expiresMs };
   }
 
   /**
-   * Exchanges a code for the result of `issue`. The code stays valid if that fails. `from` is the client's address.
+   * Exchanges a code for the token from `issue`. The code stays valid if that fails. `from` is the client's address.
+   * With `isProof`, `text` is the code's proof, and the token is encrypted (invitation-proof.ts).
    * Throws `InvitationRefused`, `TooManyTries`.
    */
-  async redeem<Result>(code: string, from: string, issue: () => Promise<Result>): Promise<Result> {
-    const unused = this.#unused(code);
-    if (unused !== undefined) return this.#use(unused, issue);
+  async redeem(text: string, from: string, issue: () => Promise<string>, isProof = false): Promise<string> {
+    const unused = this.#unused(text, isProof);
+    if (unused !== undefined) {
+      const token = await this.#use(unused, issue);
+      return isProof ? sealToken(nodePrimitives, unused.code, token) : token;
+    }
     const tries = this.#triesOf(from, this.#now());
     this.#countTry(from, tries);
     throw new HearsayError(
@@ -102,8 +105,8 @@ export class Invitations {
     throw new HearsayError('InvitationRefused', text);
   }
 
-  #unused(code: string): Verified | undefined {
-    const found = this.#verify(code);
+  #unused(text: string, isProof = false): Verified | undefined {
+    const found = this.#verify(text, isProof);
     if (found === undefined || found.expiresMs <= this.#now()) return undefined;
     return this.#pending.has(found.id) || this.#used.has(found.id) ? undefined : found;
   }
@@ -119,13 +122,14 @@ export class Invitations {
     }
   }
 
-  #verify(code: string): Verified | undefined {
-    if (!CODE.test(code)) return undefined;
-    const bytes = Buffer.from(code.slice(PREFIX.length), 'base64url');
-    const signed = bytes.subarray(0, SIGNED_BYTES);
-    if (!this.#keys().some((key) => timingSafeEqual(bytes.subarray(SIGNED_BYTES), macOf(key, signed))))
-      return undefined;
-    return { id: signed.toString('hex', EXPIRY_BYTES), expiresMs: signed.readUIntBE(0, EXPIRY_BYTES) };
+  #verify(text: string, isProof: boolean): Verified | undefined {
+    if (!CODE.test(text)) return undefined;
+    const signed = Buffer.from(text.slice(CODE_PREFIX.length), 'base64url').subarray(0, SIGNED_BYTES);
+    const code = this.#keys()
+      .map((key) => codeOf(key, signed))
+      .find((each) => timingSafeEqual(Buffer.from(text), Buffer.from(isProof ? proofOf(nodePrimitives, each) : each)));
+    if (code === undefined) return undefined;
+    return { code, id: signed.toString('hex', EXPIRY_BYTES), expiresMs: signed.readUIntBE(0, EXPIRY_BYTES) };
   }
 
   #triesOf(from: string, nowMs: number): Tries {
@@ -143,7 +147,8 @@ export class Invitations {
   }
 }
 
-function macOf({ tokenKey }: ClusterKey, signed: Uint8Array): Uint8Array {
+function codeOf({ tokenKey }: ClusterKey, signed: Uint8Array): string {
   const key = derive(tokenKey, 'hearsay invitation 1', 32);
-  return createHmac('sha256', key).update(signed).digest().subarray(0, MAC_BYTES);
+  const mac = createHmac('sha256', key).update(signed).digest().subarray(0, MAC_BYTES);
+  return CODE_PREFIX + Buffer.concat([signed, mac]).toString('base64url');
 }

@@ -35,6 +35,10 @@ export const INVITATION_ROUTES: readonly Route[] = [
     needs: 'nobody',
     body: object({
       code: CODE,
+      'isProof?': {
+        ...BOOLEAN,
+        description: '`code` is only a proof of the code, and `token` is encrypted under the code. Pages send this.',
+      },
       'name?': {
         ...TEXT,
         maxLength: NAME_CHARS_MAX,
@@ -70,9 +74,9 @@ async function revoke({ body, context }: Call): Promise<Answer> {
 }
 
 async function redeem({ store, body, from, context }: Call): Promise<Answer> {
-  const { code, name = UNNAMED_INVITATION } = body as { readonly code: string; readonly name?: string };
+  const { code, isProof, name = UNNAMED_INVITATION } = body as { code: string; isProof?: boolean; name?: string };
   const namesDevice = name !== UNNAMED_INVITATION;
   const issue = (): Promise<string> =>
     store.createToken({ name, mode: 'write', prefixes: [''], expiresMs: null, namesDevice });
-  return { json: { token: await invitationsOf(context).redeem(code, from, issue) } };
+  return { json: { token: await invitationsOf(context).redeem(code, from, issue, isProof) } };
 }
