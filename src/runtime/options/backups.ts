@@ -1,6 +1,7 @@
 /** The option `backups`: where and how often a member backs itself up. */
-import { resolve, sep } from 'node:path';
+import { sep } from 'node:path';
 import { check, checkNames, isCount, isText } from '../../platform/system/checks.ts';
+import { realPathOf } from '../../platform/system/real-path.ts';
 
 export interface BackupsOptions {
   /** The directory of the backups, preferably on another disk. It is created if necessary. Several members may share it. */
@@ -52,7 +53,7 @@ export function splitBackups<All extends Options>(options: All): [BackupsConfig 
   const { dir, everyMs = HOUR_MS, keepMs = defaultKeepMs(everyMs), bytesMax } = backups;
   check('backups.dir', dir, isText(dir) && dir !== '' && !dir.includes('\0'), 'the path of a directory');
   const served = (options.listen as { readonly serve?: unknown } | undefined)?.serve;
-  const isServed = isText(served) && (resolve(dir) + sep).startsWith(resolve(served) + sep);
+  const isServed = isText(served) && (realPathOf(dir) + sep).startsWith(realPathOf(served) + sep);
   check('backups.dir', dir, !isServed, 'outside the directory of the web app, whose files anybody can download');
   check('backups.everyMs', everyMs, isCount(everyMs, 1_000, 8_760 * HOUR_MS), 'from one second to one year, in ms');
   const range = 'from 1 ms to 100,000 times the time between backups';

@@ -9,8 +9,8 @@
  *
  * The directory is public to anyone who can reach the port, because a page must load before it can send a token.
  *
- * Invariants: no URL or symbolic link reveals anything outside the directory, or any name that begins with a dot. An
- * edited file is served at the next page load.
+ * Invariants: no URL or symbolic link reveals anything outside the directory, any name that begins with a dot, or a
+ * store, key, token or backup (secrets.ts). An edited file is served at the next page load.
  *
  * The `send` package handles media types, ranges and conditional requests. Text is compressed if the client accepts it
  * (gzipped.ts, brotli.ts).
