@@ -25,7 +25,7 @@ import { WORDING } from '../formats/freshness-text.ts';
 import { createLogger, type LogLevel, type Logger } from '../output/logging.ts';
 import { type OidcFlags, oidcOf } from '../input/oidc-flags.ts';
 import { isTerminal, note, oneLine, paint, print, printJson } from '../output/output.ts';
-import { flagsKeptByNpm, listensOnLoopback, ownCommand, urlOf } from '../system/platform.ts';
+import { flagsKeptByNpm, isLoopbackHost, ownCommand, urlOf } from '../system/platform.ts';
 import { appUrlOf, inviteUrl, qrLines } from '../output/qr.ts';
 import { authorizeIn, backendIn, rulesIn } from '../input/rules-file.ts';
 import { saveSetup, setupOf } from '../service/setup.ts';
@@ -195,7 +195,7 @@ export function settingsOf(flags: StartOptions): Settings {
     throw usageFailure('--min-app-version is for members.', 'A leaf takes --app-version.');
   if (flags.qr === true && flags.serve === undefined) throw usageFailure('--qr requires --serve.');
   if (flags.mdnsName !== undefined && flags.serve === undefined) throw usageFailure('--mdns-name requires --serve.');
-  if (flags.mdnsName !== undefined && (flags.role === 'leaf' || listensOnLoopback(flags.host ?? '0.0.0.0')))
+  if (flags.mdnsName !== undefined && (flags.role === 'leaf' || isLoopbackHost(flags.host ?? '0.0.0.0')))
     throw usageFailure('--mdns-name requires a member that other devices can reach.', 'Omit --role and --host.');
   if (flags.consolePort !== undefined && flags.console === false) {
     throw usageFailure('--console-port cannot be used with --no-console.');
@@ -229,10 +229,10 @@ function keyNeed({ lan, swarm, host, cors, serve, authorize, backend }: Settings
   if (backend !== undefined) return '--backend';
   if (authorize !== undefined) return '--authorize';
   if (lan === true) return '--lan';
-  if (serve !== undefined && !listensOnLoopback(host)) return '--serve';
+  if (serve !== undefined && !isLoopbackHost(host)) return '--serve';
   if (cors !== undefined) return '--cors';
   if (swarm === true) return '--swarm';
-  return listensOnLoopback(host) ? undefined : `--host ${host}`;
+  return isLoopbackHost(host) ? undefined : `--host ${host}`;
 }
 
 function storeOptions(options: Settings, { key, token, isFounding }: Credentials, logger: Logger): OpenOptions {
@@ -381,7 +381,7 @@ function appUrl(store: Store, options: Settings): string {
  */
 function invitationTo(store: Store, options: Settings, { key }: Credentials): string | undefined {
   const isRead = isTerminal || options.qr === true;
-  if (options.serve === undefined || key === undefined || listensOnLoopback(options.host) || !isRead) return undefined;
+  if (options.serve === undefined || key === undefined || isLoopbackHost(options.host) || !isRead) return undefined;
   return inviteUrl(appUrl(store, options), store.createInvitation().code);
 }
 
@@ -446,7 +446,7 @@ async function introduce(store: Store, options: Settings, credentials: Credentia
   ];
   await print(paint(`hearsay ${version}`, 'bold'));
   for (const [label = '', text = ''] of rows) await print(`  ${paint(label.padEnd(10), 'dim')} ${text}`);
-  if (invitation === undefined && options.qr === true && listensOnLoopback(options.host))
+  if (invitation === undefined && options.qr === true && isLoopbackHost(options.host))
     note('--qr shows no invitation, because other devices cannot reach this --host.');
   if (invitation === undefined) return;
   for (const line of await qrLines(invitation)) await print(line);
@@ -461,12 +461,12 @@ function joinLine(store: Store, options: Settings, { key, isNewKey }: Credential
   const place = ` --dir ./.hearsay-${next} --port ${next}`;
   // In an app, the command is a script that has `--serve`, with which a node listens on all addresses by default.
   const host = options.serve === undefined ? '' : ` --host ${options.host}`;
-  const elsewhere = listensOnLoopback(options.host) ? place + host : '';
+  const elsewhere = isLoopbackHost(options.host) ? place + host : '';
   if (key === undefined) return `${command.start}${elsewhere} --join ${url}`;
   // Output that is not a terminal ends up in a log, which more people can read than the key file.
   const showsKey = isNewKey && isTerminal;
   // Only local nodes can join a loopback node, and they can read its key file.
-  if (!showsKey && listensOnLoopback(options.host))
+  if (!showsKey && isLoopbackHost(options.host))
     return `${command.start}${elsewhere} --key-file ${keyFileOf(options.dir)} --join ${url}`;
   if (!showsKey) return `${command.client} invite${port === PORT_DEFAULT ? '' : ` --url ${url}`} prints the command`;
   if (options.lan !== true) return inviteLine(command.start + elsewhere, key, url);

@@ -5,6 +5,8 @@
 import { relative } from 'node:path';
 import { shellQuote } from '../formats/format.ts';
 
+export { isLoopbackHost } from '../../src/platform/discovery/addresses.ts';
+
 /**
  * Returns the signals that stop a node. Windows has no SIGTERM: it reports Ctrl-C, Ctrl-Break and a closing window as
  * SIGINT, SIGBREAK and SIGHUP. On other systems, SIGHUP means that the terminal has closed.
@@ -53,16 +55,6 @@ export function flagsKeptByNpm(env: NodeJS.ProcessEnv = process.env): string[] {
  */
 export const isRecoded = (isTerminal: boolean, platform: NodeJS.Platform = process.platform): boolean =>
   platform === 'win32' && !isTerminal;
-
-/** Whether a server on `host` is reachable only from this machine. A name such as `127.example.com` can lead anywhere. */
-export const isLoopbackHost = (host: string): boolean =>
-  host === 'localhost' || host === '::1' || /^127(\.\d+){1,3}$/.test(host) || host === '[::1]';
-
-/**
- * Whether `start --host` counts as loopback, and so needs no key. Like `open`, it accepts any name that begins with
- * `127.`, because existing nodes may listen on one such as `127.0.0.1.nip.io`.
- */
-export const listensOnLoopback = (host: string): boolean => isLoopbackHost(host) || host.startsWith('127.');
 
 export const urlOf = (host: string, port: number, isTls = false): string =>
   `${isTls ? 'https' : 'http'}://${host.includes(':') ? `[${host}]` : host}:${port}`;

@@ -7,6 +7,7 @@
 import type { AppServer } from '../types/app-servers.ts';
 import type { Status } from '../types/responses.ts';
 import { isSwitchedOff } from './freshness.ts';
+import { isLoopback } from './text.ts';
 
 interface Found {
   readonly state: 'good' | 'warning' | 'bad' | 'skipped';
@@ -47,7 +48,7 @@ export function checkApp(status: Status, quote: Quote): Found[] {
     ];
   });
   if (all.length === 0) return [];
-  const servers = all.filter(({ page }) => !/^(localhost$|\[::1\]$|127\.)/.test(page.hostname));
+  const servers = all.filter(({ page }) => !isLoopback(page.hostname));
   const [first] = servers;
   if (first === undefined) return [{ state: 'skipped', text: 'The app is served only on loopback.', todo: null }];
   const found = [

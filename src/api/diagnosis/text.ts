@@ -23,4 +23,4 @@ export function listText(names: readonly string[]): string {
 export const sentence = (text: string): string => (/[.?!]$/.test(text) ? text : `${text}.`);
 
 /** `host` may have a port. */
-export const isLoopback = (host: string): boolean => /^(localhost(:|$)|::1$|\[::1\]|127\.)/.test(host);
+export const isLoopback = (host: string): boolean => /^((localhost|127(\.\d+){1,3}|\[::1\])(:\d+)?|::1)$/.test(host);

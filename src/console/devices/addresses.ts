@@ -1,5 +1,6 @@
 /** Chooses the addresses for an invitation. Another device must be able to reach them, so loopback is never one. */
 import type { Status } from '../../api/client/index.ts';
+import { isLoopback } from '../../api/diagnosis/text.ts';
 
 const isOutside = ({ hostname }: URL): boolean =>
   !/^((.*\.)?localhost|127(\.\d+){3}|0\.0\.0\.0|\[::1?\])$/.test(hostname);
@@ -21,7 +22,7 @@ export function addressesOf(
   const announced = (self?.addresses ?? []).map((address) => new URL(address));
   const urls = hasApp ? announced : [api, ...announced];
   // A node in a container announces addresses that only its host can reach.
-  if (hasApp && listening !== null && !/^(localhost$|127\.|::1$)/.test(listening.host)) {
+  if (hasApp && listening !== null && !isLoopback(listening.host)) {
     urls.push(new URL(`${api.protocol}//${api.hostname}:${listening.port}`));
   }
   const texts = urls

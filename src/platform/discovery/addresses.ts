@@ -140,3 +140,12 @@ export function fingerprintOf(interfaces: Interfaces): string {
   );
   return lines.toSorted().join('\n');
 }
+
+/** Includes short forms such as `127.1`. A resolver takes `127.0.0.256` or `127.08` for a name, so those do not match. */
+const LOOPBACK = /^(localhost|(::ffff:)?127(\.(25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)){1,3}|::1|\[::1\])$/;
+
+/**
+ * Whether a host, without a port, can only mean this machine. No name but `localhost` counts, because DNS may lead it
+ * anywhere: `127.lab.example` can be a LAN address.
+ */
+export const isLoopbackHost = (host: string): boolean => LOOPBACK.test(host);

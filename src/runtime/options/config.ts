@@ -16,6 +16,8 @@ import { parseToken } from '../../platform/auth/token.ts';
 import { NAME_CHARS_MAX } from '../../core/protocol/messages.ts';
 import type { Role } from '../../core/protocol/terms.ts';
 import { check, hasMethods, invalid, isCount, isList, isText } from '../../platform/system/checks.ts';
+import { isLoopbackHost } from '../../platform/discovery/addresses.ts';
+import { realPathOf } from '../../platform/system/real-path.ts';
 import { Keyring } from '../keys/keyring.ts';
 import {
   checkName,
@@ -115,9 +117,12 @@ function checkNetwork(
   );
   check('addresses', addresses, addresses === undefined || isAddresses(addresses), 'a list of 1–16 URLs');
   const listen = options.listen === undefined ? null : checkListen(options.listen, key !== undefined);
+  const served = options.listen?.serve;
+  const isStore = served !== undefined && options.dir !== undefined && realPathOf(served) === realPathOf(options.dir);
+  check('listen.serve', served, !isStore, 'a directory other than dir, whose files are never served');
   const redis = options.listen?.redis;
   check('listen.redis', redis, redis === undefined || options.role !== 'leaf', 'omitted for a leaf');
-  if (listen !== null && key === undefined && !isLoopback(listen.host))
+  if (listen !== null && key === undefined && !isLoopbackHost(listen.host))
     throw new HearsayError(
       'KeyRequired',
       `Listening on ${listen.host} requires a cluster key, because other machines can reach that address. Set the option key, or listen on 127.0.0.1.`,
@@ -169,8 +174,6 @@ const isHostAndPort = (value: unknown): boolean =>
 
 const isAddresses = (value: unknown): boolean => isList(value) && value.length <= ADDRESSES_MAX;
 
-const isLoopback = (host: string): boolean => host === 'localhost' || host === '::1' || host.startsWith('127.');
-
 function checkListen(listen: ListenOptions, hasKey: boolean): ListenConfig {
   check('listen', listen, typeof listen === 'object' && listen !== null, 'an object such as { port: 7717 }');
   const { port, host = '127.0.0.1', connectionsMax = 10_000, tls, cors, serve } = listen;
@@ -219,7 +222,7 @@ function checkMdnsName({ mdnsName: name, serve }: ListenOptions, host: string): 
     'letters, digits and hyphens before .local, such as shop.local',
   );
   check(option, name, serve !== undefined, 'omitted unless listen.serve is set: it names the app');
-  const isOnLan = host === '::' || (isIPv4(host) && !isLoopback(host));
+  const isOnLan = host === '::' || (isIPv4(host) && !isLoopbackHost(host));
   check(
     option,
     name,

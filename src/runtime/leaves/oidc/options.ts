@@ -1,6 +1,7 @@
 /** The option `oidc`: its public types, and their validation. Only members have it, so pages do not load this file. */
 import type { IssueOptions } from '../../../platform/auth/issuer.ts';
 import { check, checkFunction, isList, unknownOption } from '../../../platform/system/checks.ts';
+import { isLoopbackHost } from '../../../platform/discovery/addresses.ts';
 
 export interface OidcOptions {
   /**
@@ -111,6 +112,5 @@ const isName = (value: unknown): boolean => typeof value === 'string' && value !
 export function isSecureUrl(text: unknown): text is string {
   if (typeof text !== 'string' || !URL.canParse(text)) return false;
   const { protocol, hostname, username, password } = new URL(text);
-  const isLoopback = /^(localhost|127(\.\d+){3}|\[::1\])$/.test(hostname);
-  return username + password === '' && (protocol === 'https:' || (protocol === 'http:' && isLoopback));
+  return username + password === '' && (protocol === 'https:' || (protocol === 'http:' && isLoopbackHost(hostname)));
 }

@@ -18,7 +18,6 @@ import { prettyLine } from '../../../../bin/output/logging.ts';
 import { hasColour, table } from '../../../../bin/output/output.ts';
 import {
   isLoopbackHost,
-  listensOnLoopback,
   isRecoded,
   ownCommand,
   stopSignals,
@@ -1029,7 +1028,6 @@ describe('helper functions', () => {
 
   test('the hosts that only this machine reaches', () => {
     expect(isLoopbackHost('127.example.com')).toBe(false);
-    expect(['127.0.0.1.nip.io', '::1', '0.0.0.0'].map(listensOnLoopback)).toEqual([true, true, false]);
     expect(['localhost', '127.0.0.2', '::1', '0.0.0.0', '192.168.1.7'].map(isLoopbackHost)).toEqual([
       true,
       true,
