@@ -191,6 +191,7 @@ export type { FunctionCall, ServerFunction, ServerFunctions } from './runtime/op
 export type { Backend } from './api/store/app-backend.ts';
 export type { Invitation } from './platform/auth/invitation.ts';
 export { type KeySource, loadKey, saveKey } from './platform/auth/key-file.ts';
+export { asOwner } from './api/store/as-owner.ts';
 export { keyInUse } from './platform/auth/keyring-file.ts';
 export type { KeyStatus, MemberKeys } from './runtime/keys/rotation.ts';
 export type { LockedOut } from './runtime/keys/token-uses.ts';

@@ -8,6 +8,7 @@ import { isIP } from 'node:net';
 import { Readable } from 'node:stream';
 import { checkServerIdentity } from 'node:tls';
 import { Client, ClientError, type Fetch, nodeUrl } from '../../src/api/client/index.ts';
+import { asOwner } from '../../src/api/store/as-owner.ts';
 import { usageFailure } from '../output/failure.ts';
 import { warn } from '../output/output.ts';
 import { isLoopbackHost } from '../system/platform.ts';
@@ -16,19 +17,18 @@ import { readText } from '../input/text-file.ts';
 
 export interface NodeAddress {
   readonly url: string;
-  /** The file that holds the token. Default: the value of HEARSAY_TOKEN, if set. */
+  /** The file that holds the token. Default: the value of HEARSAY_TOKEN, if set. Without either, the command acts as the node's owner. */
   readonly tokenFile?: string;
 }
 
 /** Returns a client whose requests all read this backup of the node. */
 export function connectToBackup({ url, tokenFile }: NodeAddress, backup: string, silenceMs: number): Client {
-  const fetch: Fetch = (target, init) =>
-    overNodeHttp(`${target}${target.includes('?') ? '&' : '?'}backup=${backup}`, init);
+  const fetch: Fetch = (target, init) => send(`${target}${target.includes('?') ? '&' : '?'}backup=${backup}`, init);
   return new Client(parseNodeUrl(url), { fetch, token: tokenOf(tokenFile), silenceMs });
 }
 
 export function connect({ url, tokenFile }: NodeAddress): Client {
-  return new Client(parseNodeUrl(url), { fetch: overNodeHttp, token: tokenOf(tokenFile) });
+  return new Client(parseNodeUrl(url), { fetch: send, token: tokenOf(tokenFile) });
 }
 
 /** Accepts `localhost:7717`, `localhost` or `http://localhost:7717/`. Throws a usage failure for an invalid URL. */
@@ -111,6 +111,8 @@ const overNodeHttp: Fetch = (target, { method, headers, body, signal }) => {
     });
   });
 };
+
+const send = asOwner(overNodeHttp);
 
 let lastWarning: string | null = null;
 

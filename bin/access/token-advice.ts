@@ -10,7 +10,7 @@ import { type NodeAddress, parseNodeUrl } from './client.ts';
 export function withTokenAdvice(error: unknown, { url, tokenFile }: NodeAddress): unknown {
   const { code, exitCode, cause } = failureOf(error);
   const lacksMode = code === 'NotPermitted' && (error as { facts?: { needs?: unknown } }).facts?.needs === 'admin';
-  // Only a program on a node's machine may create a token without having one.
+  // Only the owner of a node, on its machine, may create a token without having one.
   const canCreate =
     isLoopbackHost(parseNodeUrl(url).hostname) && tokenFile === undefined && shellSession() === undefined;
   if ((code !== 'TokenRequired' && !lacksMode) || !canCreate) return error;

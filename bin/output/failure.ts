@@ -72,7 +72,7 @@ export const HINTS: Readonly<Record<string, string>> = {
   RoleChanged: 'Choose another directory for this role with --dir.',
   ClusterMismatch: 'Each cluster needs its own directory. Choose another one with --dir.',
   TokenRequired:
-    'Run "hearsay token create" on the machine of the node, and pass the token with --token-file or HEARSAY_TOKEN.',
+    'On the machine of the node, run this as its user or as root. Elsewhere, pass a token from "hearsay token create" with --token-file or HEARSAY_TOKEN.',
   TokenRefused:
     'A token is valid only for its own cluster. Run "hearsay token create" on the machine of one of its nodes.',
   TokenExpired: 'Run "hearsay token create" on the machine of a node to get a new token.',

@@ -56,7 +56,7 @@ export const EXPORTS: Groups = {
     TokenFunction
     SignInStatus UpdateRequired`,
   'Manage keys and tokens': `
-    generateKey parseKey loadKey saveKey keyInUse issueToken ClusterKey KeySource KeyStatus MemberKeys LockedOut
+    generateKey parseKey loadKey saveKey keyInUse asOwner issueToken ClusterKey KeySource KeyStatus MemberKeys LockedOut
     IssueOptions TokenOptions TokenEntry ListedToken AppClaims Invitation`,
   'Sign users in and grant rights': `
     OidcOptions Identify IdentifyRequest Identity ProviderClaims Authorize AuthorizeRequest Authorization

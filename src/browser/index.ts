@@ -15,6 +15,7 @@ const impossible = (name: string, why: string) => (): never => {
 const NO_FILES = 'It needs files. Run it in Node.';
 const NO_KEY = 'The cluster key is for members. Use a token.';
 
+export const asOwner = impossible('asOwner', NO_FILES);
 export const backupInfo = impossible('backupInfo', NO_FILES);
 export const backupSince = impossible('backupSince', NO_FILES);
 export const compact = impossible('compact', NO_FILES);

@@ -1,11 +1,13 @@
-/** Runs before every test file: properties and fixtures draw from the seed of the run, and excuses are printed. */
+/** Runs before every test file: properties and fixtures draw from the seed of the run, `fetch` acts as the owner of the test's nodes, and excuses are printed. */
 import { relative } from 'node:path';
 import fc from 'fast-check';
 import { afterAll, beforeEach, expect, vi } from 'vitest';
+import { ownerFetch } from './api/owner.ts';
 import { SEED } from './effort.ts';
 import { takeExcuses } from './test-app/excuses.ts';
 import { restartSeeds } from './seeds.ts';
 
+globalThis.fetch = ownerFetch;
 fc.configureGlobal({ seed: SEED });
 restartSeeds('');
 beforeEach(({ task }) => restartSeeds(task.fullTestName));

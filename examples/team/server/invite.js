@@ -1,4 +1,5 @@
-/** `npm run invite`: prints a link that signs a user in, for a site without a provider. Run it on a member's machine. */
+/** `npm run invite`: prints a link that signs a user in, for a site without a provider. Run it as a member's user, or as root. */
+import { asOwner } from 'hearsay';
 import { Client } from 'hearsay/client';
 
 const LINK_MS = 24 * 3_600_000;
@@ -20,7 +21,7 @@ if (
 
 const { HEARSAY_URL = 'http://127.0.0.1:7717', HEARSAY_TOKEN } = process.env;
 try {
-  const client = new Client(HEARSAY_URL, { token: HEARSAY_TOKEN });
+  const client = new Client(HEARSAY_URL, HEARSAY_TOKEN ? { token: HEARSAY_TOKEN } : { fetch: asOwner(fetch) });
   const { token } = await client.issueToken({
     user,
     ttlMs: LINK_MS,

@@ -210,6 +210,7 @@ export function createApi(store: ApiStore, options: ApiOptions = {}): Api {
     } catch (error) {
       code = error instanceof HearsayError ? error.code : 'Internal';
       note(visit, error);
+      if (code === 'TokenRequired') Object.assign(visit.responseHeaders, authority?.owner?.headersFor(request));
       await refuse(request, response, error, visit.responseHeaders, permits.unread, visit.permit?.user ?? ANONYMOUS);
     } finally {
       answered(visit, response.headersSent ? response.statusCode : null, code);

@@ -130,7 +130,7 @@ function operationOf(route: Route, components: Components): Node {
     ...(needs === 'nobody'
       ? { security: [] }
       : {
-          description: `Requires a token with ${needs} permission, except on the same machine as the node.`,
+          description: `Requires a token with ${needs} permission, unless the node has no cluster key.`,
           security: [{ bearer: [] }, {}],
         }),
     ...(parameters.length > 0 && { parameters }),

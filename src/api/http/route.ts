@@ -22,7 +22,7 @@ export interface Caller {
   readonly mode: TokenMode;
   /** The key prefixes that the caller may read. Null means all keys. */
   readonly prefixes: readonly string[] | null;
-  /** Null if the request had no token. */
+  /** Null for the node's owner, and on a node without a key. */
   readonly token: TokenClaims | null;
 }
 

@@ -21,6 +21,7 @@ import { runningNodeOf } from '../types/running-node.ts';
 import type { PortFacts } from '../types/warnings.ts';
 import { answerWithoutUpgrade, closeHttpServer, createHttpServer, listen } from '../http/server/server.ts';
 import { watchSockets } from '../http/streams/sockets.ts';
+import { OwnerToken } from '../http/server/owner-token.ts';
 import { StallWatch } from '../http/server/stall-watch.ts';
 import { HttpMeter } from '../../platform/telemetry/http-meter.ts';
 import { Invitations } from '../../platform/auth/invitation.ts';
@@ -70,8 +71,9 @@ export async function serve(
   let consoleFiles: Promise<ConsoleFiles> | undefined;
   const pages = new PageAdmission(config, cors, () => node.members());
   const [files, app] = dir === null ? [] : await filesIn(dir, keyring !== null, () => consolePort);
+  const owner = keyring === null ? undefined : new OwnerToken(config.dir, logger);
   const authority: ApiOptions['authority'] =
-    keyring === null ? undefined : { keyring, isRevoked: (_, token) => isRevoked(engine, token) };
+    keyring === null ? undefined : { keyring, owner, isRevoked: (_, token) => isRevoked(engine, token) };
   const stalls = new StallWatch();
   const api: Api = createApi(store, {
     logger,
@@ -121,6 +123,7 @@ export async function serve(
     stalls.stop();
     stopRenewals?.();
     if (stopApp) await stopApp();
+    owner?.end();
     await Promise.all([redis?.close(), ...servers.map((each) => closeHttpServer(each, api))]);
   };
   if (where.console === true) consolePort = listening.port;

@@ -12,7 +12,7 @@ export function forwardRequest(request: IncomingMessage, response: ServerRespons
   if (port === undefined) return fail();
   // HTTP/2 has headers such as `:path`, which HTTP/1.1 does not allow.
   const own = Object.entries(request.headers).filter(([name]) => !name.startsWith(':'));
-  // Without this header, the node would take the caller for a local program, which needs no token.
+  // Without this header, a node without a key would take the caller for a local program.
   const headers = { ...Object.fromEntries(own), 'x-forwarded-for': request.socket.remoteAddress ?? 'unknown' };
   const upstream = send({ host: '127.0.0.1', port, method: 'POST', path: request.url, headers }, (answer) => {
     const { connection: _, 'keep-alive': __, ...passed } = answer.headers;

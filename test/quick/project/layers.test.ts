@@ -105,6 +105,8 @@ const TEXT = 'src/api/text/';
 const DISK_SPACE = 'src/platform/storage/disk-space.ts';
 /** And this one, so that `start` prints the addresses that the node advertises. */
 const ADDRESSES = 'src/platform/discovery/addresses.ts';
+/** And these, so that a command finds the owner's token without loading the library. */
+const OWNER = ['src/api/store/as-owner.ts', 'src/platform/auth/owner.ts'];
 
 /** These create a replica's components, or declare them. They may import any feature. */
 const WIRING = [
@@ -228,7 +230,10 @@ function nodesOwn(path: string, source: string): string[] {
 
 function mayReach(path: string, layer: number, imported: string): boolean {
   const target = posix.join(posix.dirname(path), imported);
-  if (path.startsWith('bin/') && [DIAGNOSIS, TEXT, DISK_SPACE, ADDRESSES].some((folder) => target.startsWith(folder)))
+  if (
+    path.startsWith('bin/') &&
+    [DIAGNOSIS, TEXT, DISK_SPACE, ADDRESSES, ...OWNER].some((folder) => target.startsWith(folder))
+  )
     return true;
   if (OUTSIDE.test(path)) return publicEntries.includes(target) || topFolder(target) === topFolder(path);
   const targetLayer = layerOf(target);

@@ -12,6 +12,7 @@ import { MemoryStore } from '../../../crdts/ordered/memory.ts';
 import { endOfPrefix, type Path, parsePath } from '../../../crdts/encoding/path.ts';
 import { Positions } from '../../../crdts/lists/positions.ts';
 import { HybridTime } from '../../../crdts/causality/timestamp.ts';
+import { isOfOwner, ownerHeaders } from './owner.ts';
 import { type Api, type ApiOptions, createApi } from '../../../src/api/http/api.ts';
 import type { WatchChange, WatchItem } from '../../../src/api/types/data.ts';
 import type { StoreStatus } from '../../../src/api/types/status.ts';
@@ -241,8 +242,20 @@ export interface Sent {
   readonly body?: unknown;
 }
 
+/** Like `askAsStranger`, but repeats a refused request that has no token as the node's owner (owner.ts). */
+export async function ask(port: number, path: string, sent: Sent = {}): Promise<Answer> {
+  const answer = await askAsStranger(port, path, sent);
+  if (answer.status !== 401 || !isOfOwner(sent.headers)) return answer;
+  const owner = await ownerHeaders(`http://127.0.0.1:${port}`);
+  return owner.authorization ? askAsStranger(port, path, { ...sent, headers: { ...sent.headers, ...owner } }) : answer;
+}
+
 /** A body that is not a string is sent as JSON. */
-export function ask(port: number, path: string, { method = 'GET', headers = {}, body }: Sent = {}): Promise<Answer> {
+export function askAsStranger(
+  port: number,
+  path: string,
+  { method = 'GET', headers = {}, body }: Sent = {},
+): Promise<Answer> {
   const text = body === undefined || typeof body === 'string' || Buffer.isBuffer(body) ? body : JSON.stringify(body);
   // Set the length explicitly, because Node's client omits it where it expects no body, as for HEAD.
   const length =

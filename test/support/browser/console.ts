@@ -9,6 +9,7 @@
 import type { BrowserContext, BrowserContextOptions, Page } from 'playwright-core';
 import { afterAll, afterEach, expect } from 'vitest';
 import type { OpenOptions, Store } from '../../../src/index.ts';
+import { ownerTokenAt } from '../api/owner.ts';
 import { findBrowser, Profile } from './browser.ts';
 import { afterEachTidy, later, openStore } from '../stores.ts';
 
@@ -27,8 +28,8 @@ export const urlOf = ({ port }: Store): string => `http://127.0.0.1:${port}`;
 export interface VisitOptions extends BrowserContextOptions {
   /** Such as `#/data?prefix=a`. */
   readonly hash?: string;
-  /** Signs in with this token. */
-  readonly token?: string;
+  /** Signs in with this token. Default: the owner's, if a store with a key is given. Null sends none. */
+  readonly token?: string | null;
   /** Console errors that the test expects, such as `/Failed to load resource/` for a request that is refused. */
   readonly expected?: RegExp;
 }
@@ -52,7 +53,7 @@ export function consoleBrowser(): ConsoleBrowser {
   afterAll(() => profile?.end());
 
   return {
-    async open(target, { hash = '', token, expected, ...options } = {}) {
+    async open(target, { hash = '', token: given, expected, ...options } = {}) {
       profile ??= new Profile(command as string);
       const browser = (await (started ??= profile.start())).browser();
       if (browser === null) throw new Error('Chromium did not start.');
@@ -68,6 +69,8 @@ export function consoleBrowser(): ConsoleBrowser {
       context.on('console', (message) => message.type() === 'error' && report(message.text()));
       const page = await context.newPage();
       const url = typeof target === 'string' ? target : `${urlOf(target)}/ui/`;
+      const isOwner = given === undefined && typeof target !== 'string';
+      const token = isOwner ? await ownerTokenAt(url) : (given ?? undefined);
       await page.goto(url + (token === undefined ? hash : `#token=${token}`));
       if (token !== undefined && hash !== '') await page.evaluate((to) => location.replace(to), hash);
       return page;

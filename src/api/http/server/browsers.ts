@@ -16,23 +16,14 @@
  * Programs other than browsers send no `Origin`, and so pass the checks of the origin.
  */
 import type { IncomingMessage } from 'node:http';
+import { plainAddress } from '../../../platform/auth/owner.ts';
 
 export const LOOPBACK_NAME = /^(localhost|127(?:\.\d{1,3}){3}|\[::1\])$/i;
-const LOOPBACK_ADDRESS = /^(::1|127(?:\.\d{1,3}){3})$/;
-
-/** Strips the prefix from an IPv4-mapped IPv6 address. */
-const plain = (address: string | undefined): string => (address ?? '').replace(/^::ffff:/, '');
-
-/** Returns true if the client is on this machine: it uses loopback, or its address equals the local address. */
-export function isOnThisMachine({ socket }: IncomingMessage): boolean {
-  const remote = plain(socket.remoteAddress);
-  return LOOPBACK_ADDRESS.test(remote) || (remote !== '' && remote === plain(socket.localAddress));
-}
 
 /** Returns true if `Host` is safe from DNS rebinding: a loopback name, or the address that the client connected to. */
 export function isOwnHost({ headers, socket }: IncomingMessage): boolean {
   const [, name = ''] = /^(.*?)(?::\d{1,5})?$/.exec(headers.host ?? '') ?? [];
-  const own = plain(socket.localAddress);
+  const own = plainAddress(socket.localAddress);
   return LOOPBACK_NAME.test(name) || (name !== '' && name === (own.includes(':') ? `[${own}]` : own));
 }
 
@@ -43,8 +34,8 @@ export const originOf = ({ headers }: IncomingMessage): string | undefined => he
 const PROXY_HEADERS = ['forwarded', 'x-forwarded-for', 'x-real-ip', 'via'] as const;
 
 /**
- * Whether a proxy has forwarded the request. A proxy on this machine makes remote clients look local, so callers.ts
- * demands a token for such a request. Any program can send these headers, so they must never replace a token.
+ * Whether a proxy has forwarded the request. A proxy on this machine makes remote clients look local, so a node
+ * without a key refuses such a request. Any program can send these headers, so they must never replace a token.
  */
 export const isProxied = ({ headers }: IncomingMessage): boolean =>
   PROXY_HEADERS.some((name) => headers[name] !== undefined);

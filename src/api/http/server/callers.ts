@@ -1,13 +1,14 @@
 /**
  * Authenticates a request and checks its permissions.
  *
- *     a program on this machine, no token ─▶ everything
- *     a token of this cluster             ─▶ the token's mode (read, write or admin), under its prefixes
- *     a page from another origin          ─▶ its token's rights, if the origin is allowed; it always needs a token
- *     any other client                    ─▶ public routes only
+ *     the owner's token (owner-token.ts) ─▶ everything
+ *     a token of this cluster            ─▶ the token's mode (read, write or admin), under its prefixes
+ *     a page from another origin         ─▶ its token's rights, if the origin is allowed
+ *     no token                           ─▶ public routes only
  *
- * A token is always checked if one is sent, even from this machine, so a user can test its permissions locally. A
- * request forwarded by a proxy counts as remote, wherever the proxy runs. browsers.ts has the checks for web pages.
+ * With a cluster key, a caller's address grants nothing: other accounts and proxies use loopback too. A node without a
+ * key cannot verify tokens. It listens only on loopback, and lets programs there do everything, unless they say that
+ * they are a proxy. browsers.ts has the checks for web pages.
  *
  * Known limit: without TLS, anyone on the network path can read a token and use it.
  */
@@ -18,7 +19,9 @@ import type { TokenClaims } from '../../../platform/auth/token.ts';
 import { writableOf } from '../../../core/cluster/grants.ts';
 import { grantIn } from '../../../core/cluster/space-grants.ts';
 import type { Keyring } from '../../../runtime/keys/keyring.ts';
-import { isForeignPage, isOnThisMachine, isOwnHost, isProxied, originOf } from './browsers.ts';
+import { isOnThisMachine } from '../../../platform/auth/owner.ts';
+import { isForeignPage, isOwnHost, isProxied, originOf } from './browsers.ts';
+import type { OwnerToken } from './owner-token.ts';
 import type { Query } from '../request.ts';
 import { type Caller, type Needs, NEEDS, type Route } from '../route.ts';
 
@@ -26,6 +29,7 @@ import { type Caller, type Needs, NEEDS, type Route } from '../route.ts';
 export interface Authority {
   readonly keyring: Keyring;
   readonly isRevoked: TokenCheck['isRevoked'];
+  readonly owner?: OwnerToken | undefined;
 }
 
 export interface Admission {
@@ -60,11 +64,10 @@ export function callerOf(
     throw new HearsayError('ForeignPage', 'The API rejects web pages from other sites. Allow the origin with --cors.');
   }
   if (bearer !== undefined) return callerWith(bearer, authority);
-  if (isPermitted || !isOnThisMachine(request) || isProxied(request)) {
-    const text = 'This request needs a token. Only programs on the machine that runs the node may omit it.';
+  if (authority !== null || isPermitted || !isOnThisMachine(request.socket) || isProxied(request)) {
     throw new HearsayError(
       'TokenRequired',
-      `${text} Create one with "hearsay token create" and send the header "authorization: Bearer ht1_…".`,
+      'This request needs a token. Create one with "hearsay token create" and send the header "authorization: Bearer ht1_…".',
     );
   }
   if (!isOwnHost(request)) {
@@ -87,7 +90,8 @@ function bearerOf({ headers: { authorization } }: IncomingMessage): string | und
 function callerWith(text: string, authority: Authority | null): Caller {
   if (authority === null)
     throw refused('This node has no cluster key to verify it with. Connect from the same machine, without a token.');
-  const { keyring, isRevoked } = authority;
+  const { keyring, isRevoked, owner } = authority;
+  if (owner?.matches(text)) return OWNER;
   try {
     return callerAs(keyring.verify(text, { isRevoked, nowMs: Date.now() }));
   } catch (error) {

@@ -7,7 +7,8 @@ import fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { createApi } from '../../../../src/api/http/api.ts';
-import { isOnThisMachine, isOwnHost, refusalOfUpgrade } from '../../../../src/api/http/server/browsers.ts';
+import { isOnThisMachine } from '../../../../src/platform/auth/owner.ts';
+import { isOwnHost, refusalOfUpgrade } from '../../../../src/api/http/server/browsers.ts';
 import { Frames } from '../../../../src/api/http/streams/frames.ts';
 import { fromJson, toJson } from '../../../../src/api/http/json.ts';
 import { BODY_BYTES_MAX } from '../../../../src/api/http/request.ts';
@@ -625,10 +626,10 @@ describe('Host and Origin checks', () => {
     ): IncomingMessage =>
       ({ headers: { host }, socket: { remoteAddress, localAddress } }) as unknown as IncomingMessage;
     for (const address of ['127.0.0.1', '127.1.2.3', '::1', '::ffff:127.0.0.1', '192.168.1.7', '::ffff:192.168.1.7']) {
-      expect(isOnThisMachine(from(address))).toBe(true);
+      expect(isOnThisMachine(from(address).socket)).toBe(true);
     }
     for (const address of ['192.168.1.8', '10.0.0.1', '::', '', undefined]) {
-      expect(isOnThisMachine(from(address))).toBe(false);
+      expect(isOnThisMachine(from(address).socket)).toBe(false);
     }
     expect(isOwnHost(from('192.168.1.7', '::ffff:192.168.1.7', '192.168.1.7:7717'))).toBe(true);
     expect(isOwnHost(from('fd00::7', 'fd00::7', '[fd00::7]:7717'))).toBe(true);
