@@ -20,9 +20,8 @@ for (const name of ['team:blue', 'team:red']) {
   await team.close();
 }
 
-// A member that does not hold the space starts with an empty guest copy.
+// A member that does not hold the space fetches a guest copy.
 const blue = await (members[2] as Store).space('team:blue');
-await blue.refresh('people');
 console.log([...blue.set('people').values()]);
 await blue.close();
 

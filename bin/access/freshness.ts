@@ -9,6 +9,7 @@ import { WORDING } from '../formats/freshness-text.ts';
 import { EXIT, Failure } from '../output/failure.ts';
 import { note, oneLine, warn } from '../output/output.ts';
 import type { Source, SourceOptions } from './source.ts';
+import { statusFor } from './space-status.ts';
 
 /**
  * For `export` and `backup`, whose files a script takes for complete. If the node knows of writes that it lacks, the
@@ -35,14 +36,14 @@ function knowsOfMore({ freshness, members, progress }: Status): boolean {
 }
 
 /** Warns on stderr, or throws `NotReady` with `--require-current`. Returns the status that it has judged, if any. */
-export async function checkFreshness(
-  { client }: Source,
-  { at, requireCurrent }: SourceOptions,
-): Promise<Status | undefined> {
+export async function checkFreshness(source: Source, options: SourceOptions): Promise<Status | undefined> {
+  const { at, requireCurrent } = options;
   // With `--at`, the command reads a backup, and `sourceOf` has already said when that was taken.
   if (at !== undefined) return undefined;
   // The token may not allow the request.
-  const status = await (requireCurrent ? client.status() : client.status().catch(() => undefined));
+  const status = await (requireCurrent
+    ? statusFor(source, options)
+    : statusFor(source, options).catch(() => undefined));
   if (status === undefined) return undefined;
   const lack = lackOf(shownStatus(status));
   const text = `${oneLine(status.name)} ${lack ?? 'runs a release that does not tell whether it is current'}.`;

@@ -191,7 +191,7 @@ function freshnessFacts({ freshness, members }: Status): (readonly [string, stri
   if (freshness === undefined || (freshness.state === 'current' && othersOf(members).length === 0)) return [];
   const text =
     freshness.state === 'current'
-      ? 'yes'
+      ? `yes${freshness.switchedOff.length > 0 ? ', up to the shutdown of the members that are off' : ''}`
       : `${freshness.state === 'unconfirmed' ? 'unconfirmed' : 'no'}: this node ${lackText(freshness, WORDING)}`;
   return [['current', text]];
 }

@@ -10,7 +10,7 @@ import { BACKUP_ROUTES, forUsers, MAINTENANCE_ROUTES, NODE_BACKUP_ROUTES } from 
 import { BATCH_ROUTE } from './routes/batch.ts';
 import { HISTORY_ROUTES, withBackup } from './routes/backups.ts';
 import { CALL_ROUTE } from './routes/call.ts';
-import { CLUSTER_ROUTES } from './routes/cluster.ts';
+import { CLUSTER_ROUTES, SPACE_FRESHNESS_ROUTE } from './routes/cluster.ts';
 import { CLUSTER_KEY_ROUTES } from './routes/cluster-key.ts';
 import { FEED_ROUTES } from './routes/feeds.ts';
 import { FILE_ROUTES } from './routes/files.ts';
@@ -87,6 +87,7 @@ export const ROUTES: readonly Route[] = [
   ...FEED_ROUTES,
   ...DATA_ROUTES.map(inSpace),
   inSpace(SPACE_USAGE_ROUTE),
+  inSpace(SPACE_FRESHNESS_ROUTE),
   SPACE_RIGHTS_ROUTE,
   ...[...AGREED_ROUTES, ...GATEWAY_ROUTES].map(agreedInSpace),
   inSpace(MOVE_ROUTE),

@@ -170,7 +170,7 @@ export class ReadOnlyStore extends Handles<never> {
     };
   }
 
-  /** A space has the freshness of its member. */
+  /** What is stored about the other members concerns only the default space. */
   #freshness(): StoreStatus['freshness'] {
     const replica = this.#inSpace === undefined ? this.#replica : replicaOver(this.#dir, this.#inSpace.member);
     const { horizon } = replica;
@@ -182,7 +182,7 @@ export class ReadOnlyStore extends Handles<never> {
       .map(({ node, name }) => ({
         node,
         name,
-        peer: { link: null, eventsToReceive: null, ...horizon.reportOf(node) },
+        peer: { link: null, eventsToReceive: null, ...horizon.reportOf(node), ...(this.#inSpace && { heardMs: null }) },
       }));
     return storedFreshnessOf(others, Date.now());
   }

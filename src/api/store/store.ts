@@ -10,7 +10,7 @@ import type { IssueOptions } from '../../platform/auth/issuer.ts';
 import type { BackupsOperator } from '../../runtime/backup/history/contract.ts';
 import type { AgreementOperator } from '../../runtime/coordination/operator.ts';
 import type { FeedsOperator, OpenFeed } from '../../runtime/feed/contract.ts';
-import type { SpacesOperator, SpacesWait } from '../../runtime/spaces/operator.ts';
+import type { OpenSpaceOptions, SpacesOperator } from '../../runtime/spaces/operator.ts';
 import type { Device } from '../types/device.ts';
 import type { RecoveryOperator } from '../types/recovery.ts';
 import type { DestroyOptions } from './destroying.ts';
@@ -34,7 +34,7 @@ export interface TokenOptions {
 }
 
 export interface SpacesFeature extends Feature {
-  readonly open: (name: string, options?: SpacesWait) => Promise<Space>;
+  readonly open: (name: string, options?: OpenSpaceOptions) => Promise<Space>;
   readonly operator: SpacesOperator;
   readonly device: Device;
 }
@@ -92,12 +92,13 @@ export class Store extends SpaceApi {
   readonly #backend: StoreBackend;
 
   /**
-   * Opens a space, a named key space with its own clock. Its first write creates it. It never waits for the network.
-   * At the limit of loaded spaces, a member waits up to `timeoutMs` (default 5,000) for one to be closed. Throws
-   * `InvalidSpace`, `Overloaded`, on a member `SpacesOff` and `SpaceDeleted`, and on a leaf `TooManySpaces` and the
-   * errors of a storage. See docs/apps/SPACES.md.
+   * Opens a space, a named key space with its own clock. Its first write creates it. A leaf never waits for the network.
+   * A member that lacks the space first fetches it from the holders. It waits up to `timeoutMs` for that (default: until
+   * nothing has arrived for 5 s), and as long for room among its loaded spaces. Throws `InvalidSpace`, `Overloaded`, on a
+   * member `SpaceUnavailable`, `SpacesOff` and `SpaceDeleted`, and on a leaf `TooManySpaces` and the errors of a storage.
+   * See docs/apps/SPACES.md.
    */
-  readonly space: (name: string, options?: SpacesWait) => Promise<Space>;
+  readonly space: (name: string, options?: OpenSpaceOptions) => Promise<Space>;
 
   /** Internal: use `open`. */
   constructor(backend: StoreBackend) {

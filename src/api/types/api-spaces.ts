@@ -1,7 +1,7 @@
 /** What the HTTP API needs from a member's spaces, or from those of a read-only store. */
 import type { Grant } from '../../core/cluster/grants.ts';
 import type { Channel } from '../../core/spaces/contract.ts';
-import type { SpaceChange, SpacesOperator, SpacesWait } from '../../runtime/spaces/operator.ts';
+import type { OpenSpaceOptions, SpaceChange, SpacesOperator } from '../../runtime/spaces/operator.ts';
 import type { SpaceRoute } from '../../runtime/spaces/contract.ts';
 import type { TunnelKind } from '../../runtime/spaces/tunnels.ts';
 import type { SpaceUser } from '../../runtime/spaces/open-spaces.ts';
@@ -35,7 +35,7 @@ export interface ApiSpaces extends SpacesOperator {
    * Opens the space on this member, as a guest copy if it is not a holder. It counts against `user`'s share of the loaded
    * spaces. Throws like `Store.space`.
    */
-  open(name: string, options?: SpacesWait, user?: SpaceUser): Promise<ApiSpace>;
+  open(name: string, options?: OpenSpaceOptions, user?: SpaceUser): Promise<ApiSpace>;
   /** Opens a channel to a member's `onTunnel`. `header` has at most 16 kB. Undefined if it is not connected. */
   tunnel(node: string, kind: TunnelKind, header: Uint8Array): Channel | undefined;
   /** `accept` must set the channel's callbacks before it returns. A kind without a handler is refused. */

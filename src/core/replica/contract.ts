@@ -159,7 +159,7 @@ export interface ReplicaStatus {
   /** Ids of the members that block tombstone collection, as of the last sweep. */
   readonly blockedBy: readonly string[];
   readonly sync: SyncState;
-  /** Whether this node's data is current, and if not, as of when. Absent on a leaf and in a named space. */
+  /** Whether this node's data in this space is current, and if not, as of when. Absent on a leaf. */
   readonly freshness?: Freshness;
   /** Present while a connected member has events that this node lacks, as during a first sync. */
   readonly progress?: SyncProgress;

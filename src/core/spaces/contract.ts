@@ -94,6 +94,15 @@ export interface SlotView {
   isVerified(caughtUp?: ReadonlySet<string>): boolean;
 }
 
+/** What a copy knows about another serving holder. */
+export interface HolderContact {
+  readonly node: string;
+  /** `compared`: the copy has what the holder had at some time since their link came up. */
+  readonly state: 'compared' | 'connected' | 'absent';
+  /** The wall-clock time at which this member last had all of the holder's slot. Null if not since its start. */
+  readonly heardMs: number | null;
+}
+
 /** The state of a copy at the end of a batch. */
 export interface CopySummary {
   /** Equal for copies with the same clock, GC watermarks and contents. Null if the clock is empty. */
@@ -110,6 +119,8 @@ export interface CopyParts {
   /** Buffers its writes until `commit`. */
   readonly store: OrderedStore & { readonly pendingBytes: number };
   readonly slot: SlotView;
+  /** The other serving holders. */
+  holders(): HolderContact[];
   /** The actor that this copy used earlier in this process run. The replica continues it. */
   readonly actor: Actor | null;
   /**

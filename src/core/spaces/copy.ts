@@ -17,7 +17,7 @@ import type { HearsayError } from '../../../crdts/errors/error.ts';
 import type { ChannelKind } from '../protocol/spaces.ts';
 import { backoffMs } from '../cluster/backoff.ts';
 import type { Context } from './context.ts';
-import type { CopySummary, RunningCopy } from './contract.ts';
+import type { CopySummary, HolderContact, RunningCopy } from './contract.ts';
 import { CopyStore } from './copy-store.ts';
 import { type Directory, NO_WORK, type Row } from './directory.ts';
 import { prefixOfCopy, TIME_MS_MAX } from './keys.ts';
@@ -91,6 +91,7 @@ export class Copy {
       name,
       store: this.#store,
       slot: { quorums: () => slot.quorums, isVerified: (caughtUp) => lists.isVerified(slot, caughtUp) },
+      holders: () => this.#holders(),
       // ⚑ copy-actor: the actor is kept in the row, so it cannot outlive the copy that knows its last event.
       actor: row?.run === parts.run && row.actor !== '' ? row.actor : null,
       commit: (summary) => this.#commit(summary),
@@ -185,6 +186,18 @@ export class Copy {
   hasCaughtUpWith(node: string): boolean {
     if (!this.running.isDirty) this.#noteCaughtUp();
     return this.#has(({ isCaughtUp }, { remote }) => isCaughtUp && remote === node);
+  }
+
+  #holders(): HolderContact[] {
+    const { context, peers } = this.#parts;
+    const others = [...(this.slot.quorums?.serving ?? [])].filter((node) => node !== context.node);
+    return others.map((node) => {
+      const heard = this.slot.heard.get(node);
+      const heardMs = heard?.wallMs ?? null;
+      if (!peers.isReachable(node)) return { node, state: 'absent', heardMs };
+      const isCompared = heard?.link === peers.to(node)?.link || this.hasCaughtUpWith(node);
+      return { node, state: isCompared ? 'compared' : 'connected', heardMs };
+    });
   }
 
   /**

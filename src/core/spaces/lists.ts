@@ -18,6 +18,7 @@ import {
   readList,
   writeList,
 } from '../protocol/spaces.ts';
+import type { LinkId } from '../protocol/terms.ts';
 import { checkedBytes } from './checked.ts';
 import type { Context } from './context.ts';
 import { written } from './directory.ts';
@@ -51,6 +52,8 @@ export class Slot {
   readonly pushedTo = new Set<string>();
   /** The serving holders with which this member has compared the slot since it started. */
   readonly compared = new Set<string>();
+  /** Per serving holder: over which link and when this member last had everything that it had in the slot. */
+  readonly heard = new Map<string, { readonly link: LinkId | undefined; readonly wallMs: number }>();
   /** See `Lists.isVerified`. */
   isVerified = false;
 
@@ -67,6 +70,7 @@ export class Slot {
   markUnverified(): void {
     this.isVerified = false;
     this.compared.clear();
+    this.heard.clear();
   }
 }
 
@@ -132,7 +136,9 @@ export class Lists {
 
   /** This member has everything that another one had in the slot. */
   compared(slot: Slot, node: string): void {
-    if (slot.isVerified || !this.isListed(slot) || slot.quorums?.serving.has(node) !== true) return;
+    if (!this.isListed(slot) || slot.quorums?.serving.has(node) !== true) return;
+    slot.heard.set(node, { link: this.#parts.peers.to(node)?.link, wallMs: this.#context.now.wallMs });
+    if (slot.isVerified) return;
     slot.compared.add(node);
     this.isVerified(slot);
   }

@@ -10,6 +10,7 @@ import type { Connection } from '../../platform/transport/contract.ts';
 import type { Logger } from '../node/logger.ts';
 import type { Node } from '../node/node.ts';
 import type { RightsSettings } from './rights/space-rights.ts';
+import type { Arrival } from './arrival.ts';
 import type { Driver, DriverLimits, DriverOptions } from './driver.ts';
 
 export interface SpaceRoute {
@@ -27,6 +28,9 @@ export interface AttachedLeaf {
 
 /** A loaded copy with a `Node` of its own. `Handle` is what the store gives to a user of the space. */
 export interface NodeCopy<Handle = unknown> extends RunningCopy {
+  readonly arrival: Arrival;
+  /** Why the copy has ended, once it has. */
+  readonly failure: Error | undefined;
   /** Takes ownership of a leaf's connection. */
   attachLeaf(connection: Connection, proven: Proven | undefined): AttachedLeaf;
   /** Closes the links of leaves whose tokens are revoked. */

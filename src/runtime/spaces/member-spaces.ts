@@ -13,7 +13,14 @@ import { userOf } from '../../core/cluster/fair-share.ts';
 import type { Grant, Proven } from '../../core/cluster/grants.ts';
 import { isCurrent } from '../../core/cluster/membership.ts';
 import { checkSpaceName, SPACE_NAME_BYTES_MAX, spaceDeleted } from '../../core/cluster/space-name.ts';
-import type { ListSpacesOptions, Placement, SpaceChange, SpacesOperator, SpacesWait } from './operator.ts';
+import type {
+  ListSpacesOptions,
+  OpenSpaceOptions,
+  Placement,
+  SpaceChange,
+  SpacesOperator,
+  SpacesWait,
+} from './operator.ts';
 import type { Finding } from '../../core/inspect/verify.ts';
 import { COPIES_MAX, type CopyCount } from '../../core/protocol/spaces.ts';
 import type { Now } from '../../core/protocol/terms.ts';
@@ -37,6 +44,7 @@ import {
 import { QUORUM_TIMEOUT_MS } from '../node/limits.ts';
 import { type Node, now } from '../node/node.ts';
 import type { Replication } from '../node/write.ts';
+import { notArrived } from './arrival.ts';
 import type { Driver } from './driver.ts';
 import { LoadTurns } from './load-turns.ts';
 import { NameWatch } from './name-watch.ts';
@@ -290,9 +298,33 @@ export class MemberSpaces<Handle = unknown> implements SpacesOperator {
     this.running.on().call((machine, at) => machine.countCreation(name, grant, at));
   }
 
-  async open(name: string, options: SpacesWait = {}, user?: SpaceUser): Promise<Handle> {
-    checkCall(options);
-    return this.#pin(name, { ...options, user }, (copy, release) => copy.open(release));
+  async open(name: string, options: OpenSpaceOptions = {}, user?: SpaceUser): Promise<Handle> {
+    checkCall(options, ['sloppy']);
+    const { sloppy = false } = options;
+    check('sloppy', sloppy, typeof sloppy === 'boolean', 'true or false');
+    return this.#pin(name, { ...options, user }, (copy, release) =>
+      sloppy || copy.arrival.check() ? copy.open(release) : this.#openOnArrival(name, copy, release, options),
+    );
+  }
+
+  /** Without `timeoutMs`, it waits for as long as data keeps arriving. */
+  async #openOnArrival(name: string, copy: NodeCopy<Handle>, release: () => void, wait: SpacesWait): Promise<Handle> {
+    const { arrival } = copy;
+    const { timeoutMs = QUORUM_TIMEOUT_MS, signal } = wait;
+    const hasArrived = (): boolean => {
+      if (copy.failure !== undefined) throw copy.failure;
+      return arrival.check();
+    };
+    try {
+      for (let before = arrival.progress; ; before = arrival.progress) {
+        if ((await this.running.until(hasArrived, { timeoutMs, signal })) || arrival.check(true))
+          return copy.open(release);
+        if (wait.timeoutMs !== undefined || arrival.progress === before) throw notArrived(name);
+      }
+    } catch (error) {
+      release();
+      throw error;
+    }
   }
 
   /**

@@ -12,6 +12,14 @@ export interface SpacesWait {
   readonly signal?: AbortSignal | undefined;
 }
 
+export interface OpenSpaceOptions extends SpacesWait {
+  /**
+   * On a member: opens the space at once, even if it has not received it. Reads may then miss data, so use it for writes
+   * that need no earlier value.
+   */
+  readonly sloppy?: boolean | undefined;
+}
+
 export interface ListSpacesOptions {
   readonly prefix?: string | undefined;
   /** The `next` of the previous page. */

@@ -35,6 +35,7 @@ export class Leaf {
       name: space,
       store,
       slot: { quorums: () => this.#quorums, isVerified: () => false },
+      holders: () => [],
       actor: null,
       commit: () => store.flush(machine.disk),
       demand: () => {},

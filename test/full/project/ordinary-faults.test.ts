@@ -260,16 +260,3 @@ test('F103: the shares add up to more than is left while the member with the lar
   shifts.world.run(60_000);
   expect(amountAndShares()).toEqual([6, 6]);
 });
-
-test('F142: a member says that it is current while one that it saw shut down writes elsewhere', () => {
-  const shifts = new Shifts('ab');
-  const { world } = shifts;
-  shifts.stop('b');
-  world
-    .node('b', { store: shifts.at('b').store })
-    .data.register('price')
-    .set(4);
-  world.run(60_000);
-  const { replica, data } = shifts.at('a');
-  expect([replica.freshness(world.now())?.state, data.register('price').get()]).toEqual(['current', undefined]);
-});

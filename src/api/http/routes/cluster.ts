@@ -121,8 +121,13 @@ const FRESHNESS = object(
   {
     title: 'Freshness',
     description:
-      "Present on a member. `asOfMs`: the time up to which it has every member's writes; null if it is current or the time is unknown. `unheard`: the members whose writes may be missing. `switchedOff`: the absent members that need no attention.",
+      "Present on a member, for one space. `current` covers the members in `switchedOff` up to their shutdown. `asOfMs`: the time up to which it has every member's writes; null if it is current or the time is unknown. `unheard`: the members whose writes may be missing. `switchedOff`: the absent members that need no attention.",
   },
+);
+
+const PROGRESS = object(
+  { events: COUNT, eventsTotal: COUNT, percent: COUNT },
+  { description: 'Present while a connected member has events that this node lacks, as during a first sync.' },
 );
 
 const STATUS: Schema = object(
@@ -145,10 +150,7 @@ const STATUS: Schema = object(
     blockedBy: list(ID),
     sync: orNull(oneOf('in sync', 'catching up', 'cut off')),
     'freshness?': FRESHNESS,
-    'progress?': object(
-      { events: COUNT, eventsTotal: COUNT, percent: COUNT },
-      { description: 'Present while a connected member has events that this node lacks, as during a first sync.' },
-    ),
+    'progress?': PROGRESS,
     links: list(LINK),
     counts: COUNTS,
     state: oneOf('open', 'failed', 'closing', 'closed', 'read-only'),
@@ -246,6 +248,21 @@ const EXPIRY: Schema = {
   description: 'Expiry time in milliseconds since 1970. The default, null, means never.',
 };
 const MODE = oneOf(...TOKEN_MODES);
+
+/** routes.ts mounts it only under `/v1/spaces/{name}`. */
+export const SPACE_FRESHNESS_ROUTE: Route = {
+  method: 'GET',
+  path: '/v1/freshness',
+  /** `node` and `name` identify the holder that answered. `freshness` in `GET /v1/status` is that of the default space. */
+  summary: 'Get whose writes the data may lack',
+  needs: 'read',
+  answer: json(object({ node: ID, name: TEXT, 'freshness?': FRESHNESS, 'progress?': PROGRESS })),
+  handle: ({ store, context }) => {
+    const { node, name } = context.store.status();
+    const { freshness, progress } = store.status();
+    return { json: { node, name, freshness, progress } };
+  },
+};
 
 export const CLUSTER_ROUTES: readonly Route[] = [
   {

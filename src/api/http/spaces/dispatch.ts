@@ -69,7 +69,7 @@ async function answerHere(request: SpaceRequest, isHint: boolean): Promise<Answe
   const { spaces, space, route, call, permit } = request;
   const outer = call.signal();
   const { token } = call.caller;
-  const wait = { timeoutMs: call.query.number('timeoutMs'), signal: outer };
+  const wait = { timeoutMs: call.query.number('timeoutMs'), signal: outer, sloppy: isHint };
   const opened = await spaces.open(space, wait, permit && spaceUserOf(permit, route));
   const release = (): void => opened.release();
   // The space may have moved while the request waited for it. The copy here may then be empty.

@@ -9,6 +9,9 @@ import { findMissingFiles } from '../../../runtime/files/missing.ts';
 import { backupOf } from '../../../runtime/backup/backup.ts';
 import { decodeSince } from '../../../runtime/backup/format.ts';
 import type { Proven } from '../../../core/cluster/grants.ts';
+import type { Freshness } from '../../../core/replica/members/freshness.ts';
+import { freshnessOfCopy, isDialling } from '../../../core/spaces/freshness.ts';
+import { Arrival } from '../../../runtime/spaces/arrival.ts';
 import type { Retention } from '../../../core/feed/retention.ts';
 import type { SpacesWait } from '../../../runtime/spaces/operator.ts';
 import { type Api, type ApiStore, createApi } from '../../http/api.ts';
@@ -53,6 +56,8 @@ export interface CopySetting {
   /** Returns the agreed keys, locks and queues for one handle of a space. */
   readonly callsIn: (space: string) => AgreementCalls;
   readonly isConnected: (node: string) => boolean;
+  /** That of the default space. */
+  readonly freshness: () => Freshness;
   /** Creates the files feature of a copy. */
   readonly files: (site: FileSite) => FilesFeature;
   readonly trash: TrashParts;
@@ -82,6 +87,7 @@ export class SpaceCopy implements NodeCopy, SharedCopy {
   readonly name: string;
   readonly space: LocalSpace;
   readonly coordinate: () => AgreementCalls;
+  readonly arrival: Arrival;
   failure: HearsayError | undefined;
   readonly #storage: CopyStorage;
   readonly #keptIds: KeptWriterIds;
@@ -109,6 +115,12 @@ export class SpaceCopy implements NodeCopy, SharedCopy {
       this.space = this.#createSpace(setting, config, parts, driver, demand);
       this.#replica = new SpaceReplica(this.space.replica);
       const { node, storage, context } = this.space;
+      this.arrival = new Arrival({
+        node,
+        holders: () => parts.holders(),
+        isServing: () => isServing(parts, node.id),
+        isDialling: (id) => isDialling(setting.freshness(), id),
+      });
       const files = setting.files({ name, node, storage, work: this.#replica.fileWork, demand });
       this.space.attach(files);
       this.space.attach(lastSync(this.space));
@@ -144,13 +156,21 @@ export class SpaceCopy implements NodeCopy, SharedCopy {
   ): LocalSpace {
     const { name, slot, actor } = parts;
     const { host, isConnected } = setting;
-    const space = new LocalSpace(
+    const freshness = (): Freshness =>
+      freshnessOfCopy({
+        ofMember: setting.freshness(),
+        isServing: isServing(parts, space.node.id),
+        holders: parts.holders(),
+        links: space.node.status().links,
+        nameOf: (node) => host.memberOf(node)?.name ?? node,
+      });
+    const space: LocalSpace = new LocalSpace(
       {
         config,
         storage: this.#storage,
-        platform: this.#platformOf(setting, driver),
+        platform: this.#platformOf(setting, driver, freshness),
         space: spaceOptions({ name, slot, actor, host, demand }),
-        readiness: (node) => new SpaceReadiness(config, node, { slot, demand, isConnected }),
+        readiness: (node) => new SpaceReadiness(config, node, { slot, demand, isConnected, freshness }),
       },
       { status: () => ({ listening: null, peers: setting.peers(), refused: {} }) },
     );
@@ -159,7 +179,7 @@ export class SpaceCopy implements NodeCopy, SharedCopy {
     return space;
   }
 
-  #platformOf({ platform, retention }: CopySetting, driver: Driver): Platform {
+  #platformOf({ platform, retention }: CopySetting, driver: Driver, freshness: () => Freshness): Platform {
     const { name } = this;
     return {
       ...platform,
@@ -167,7 +187,7 @@ export class SpaceCopy implements NodeCopy, SharedCopy {
       inspector: (host) => new Inspector({ ...host, findMissingFiles }),
       backup: ({ since, signal }) => {
         const earlier = since === undefined ? null : decodeSince(since);
-        const unheard = platform.unheard?.();
+        const { unheard } = freshness();
         // The copy's own snapshot lacks the directory and the member's identity.
         return async function* () {
           const snapshot = driver.storage.snapshot();
@@ -308,6 +328,8 @@ export class SpaceCopy implements NodeCopy, SharedCopy {
     return { store: space, release: () => void space.close().catch(() => {}) };
   }
 }
+
+const isServing = ({ slot }: CopyParts, node: string): boolean => slot.quorums()?.serving.has(node) === true;
 
 /** Ends a copy that no caller has seen. Creating an error for each would slow down unloading. */
 const UNLOADED = new HearsayError('StorageClosed', 'The space was unloaded.');

@@ -10,6 +10,7 @@ import type { Node } from '../../../runtime/node/node.ts';
 import type { Config } from '../../../runtime/options/options.ts';
 import type { WaitOptions } from '../../../platform/system/waiters.ts';
 import type { ReplicaStatus } from '../../../core/replica/contract.ts';
+import type { Freshness } from '../../../core/replica/members/freshness.ts';
 import type { CopyParts } from '../../../core/spaces/contract.ts';
 import { Readiness } from '../space/readiness.ts';
 
@@ -19,6 +20,7 @@ const POLL_MS = 50;
 export interface SpaceReadinessParts extends Pick<CopyParts, 'slot' | 'demand'> {
   /** Whether a member is connected to this one. */
   readonly isConnected: (node: string) => boolean;
+  readonly freshness: () => Freshness;
 }
 
 export class SpaceReadiness extends Readiness {
@@ -45,7 +47,7 @@ export class SpaceReadiness extends Readiness {
   }
 
   override status(): ReplicaStatus {
-    const status = super.status();
+    const status = { ...super.status(), freshness: this.#parts.freshness() };
     if (status.links.some(({ role }) => role === 'member')) return status;
     if (this.#partners() === null) return { ...status, sync: 'cut off' };
     return { ...status, sync: this.isReady ? 'in sync' : 'catching up' };

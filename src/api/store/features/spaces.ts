@@ -6,6 +6,7 @@ import { isRevoked } from '../../../core/cluster/revocations.ts';
 import { deviceNameOfToken } from '../../../core/cluster/tokens.ts';
 import { DOUBT_QUERY, LOST_QUERY } from '../../../core/protocol/lost-spaces.ts';
 import { WEIGHT_MAX, WEIGHT_STEPS, ZONE_BYTES_MAX } from '../../../core/protocol/spaces.ts';
+import type { Freshness } from '../../../core/replica/members/freshness.ts';
 import type { SpacesLimits } from '../../../core/spaces/contract.ts';
 import { hasSpaces } from '../../../core/spaces/keys.ts';
 import { summarize } from '../../../core/spaces/summary.ts';
@@ -118,6 +119,7 @@ export function memberSpaces(space: LocalSpace, parts: SpacesParts): MemberSpace
     config,
     guard,
     store: () => space.context.space as Store,
+    freshness: () => node.freshness() as Freshness,
     files: (site) => filesIn(site),
     isConnected: (peer) => member.running.isConnected(peer),
     host: {

@@ -12,14 +12,16 @@
  *     connected and still sending, or about to connect                    catching up
  *     anything else                                                       stale
  *
- * Limitation: a stopped member that starts again where this node cannot reach it still counts as stopped.
- * It describes the default space. contacts.ts gathers the facts of the current run.
+ * A stopped member that starts again where no connected member can reach it looks the same as one that stays off. So
+ * `current` covers such a member only up to its shutdown.
+ * This describes the default space, and src/core/spaces/freshness.ts a named one. contacts.ts gathers the facts of the current run.
  */
 import type { PeerReport } from '../../protocol/terms.ts';
 
 export interface Freshness {
   /**
-   * - `current`: this node has every member's writes, except those in transit.
+   * - `current`: this node has the writes of every member that it hears from, except those in transit. Of the members
+   *   in `switchedOff`, it has the writes up to their shutdown.
    * - `unconfirmed`: it has what the absent members had when they were shut down, but was itself off for a time since.
    * - `catching up`: a member is still sending, or may connect within seconds. This ends by itself.
    * - `stale`: an absent member may have writes that this node lacks.
@@ -85,7 +87,7 @@ export function freshnessOf(members: readonly Other[], facts: FreshnessFacts): F
   const switchedOff = absent.filter(({ peer }) => isSwitchedOff(peer, facts)).map(({ node }) => node);
   const isLost = others.length === 0 && !facts.knowsMembers;
   return {
-    state: isLost ? 'stale' : stateOf(new Set(unheard.map(({ reason }) => reason))),
+    state: isLost ? 'stale' : stateOf(unheard),
     asOfMs: unheard[0]?.heardMs ?? null,
     unheard,
     switchedOff,
@@ -121,7 +123,8 @@ function reasonOf(
   return hasAllUpToStop ? 'stopped' : 'absent';
 }
 
-function stateOf(reasons: ReadonlySet<UnheardMember['reason']>): Freshness['state'] {
+export function stateOf(unheard: readonly UnheardMember[]): Freshness['state'] {
+  const reasons = new Set(unheard.map(({ reason }) => reason));
   if (reasons.has('sending') || reasons.has('connecting')) return 'catching up';
   if (reasons.has('absent')) return 'stale';
   return reasons.has('stopped') ? 'unconfirmed' : 'current';

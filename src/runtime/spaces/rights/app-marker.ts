@@ -35,9 +35,14 @@ export class AppMarker {
   /** Undefined on a member that is joining, because the record may still arrive. Throws `RecordDamaged`. */
   get isSet(): boolean | undefined {
     if (this.#leftMs > 0) return true;
+    return this.isJoining ? undefined : false;
+  }
+
+  /** Whether this member has yet to receive the cluster's data. */
+  get isJoining(): boolean {
     const { id, quorum } = this.#node;
     const isJoining = this.#node.members().some(({ node, status }) => node === id && status === 'joining');
-    return isJoining || quorum.memberCount === null ? undefined : false;
+    return isJoining || quorum.memberCount === null;
   }
 
   get #leftMs(): number {

@@ -78,6 +78,9 @@ interface Answer {
   timer: NodeJS.Timeout | undefined;
 }
 
+const stillJoining = (): HearsayError =>
+  new HearsayError('NotReady', "This member is still joining, and cannot decide a user's rights yet. Retry.");
+
 export class SpaceRights {
   /**
    * Called when a `reauthorize` drops an answer that gave the user a right. A device may have that space closed, and so
@@ -123,6 +126,8 @@ export class SpaceRights {
     if (token.user === undefined) return NO_ACCESS;
     if (this.#questions === undefined) return this.#withoutApp(space);
     checkSpaceName(space);
+    // The app may look for the user in data that has not arrived, and its "no right" would take the space from a device.
+    if (this.#marker.isJoining) throw stillJoining();
     const answer = this.#answerFor(token.user, token.claims ?? NO_CLAIMS, space);
     const lifeMs = answer.access?.read.length === 0 ? Math.min(this.#cacheMs, REFUSAL_MS_MAX) : this.#cacheMs;
     if (performance.now() - answer.answeredMs >= lifeMs) answer.access = undefined;
@@ -140,7 +145,7 @@ export class SpaceRights {
     const { isSet } = this.#marker;
     if (isSet === false) return NO_ACCESS;
     if (isSet) throw authorizeFailed(space, 'this member was started without it');
-    throw new HearsayError('NotReady', "This member is still joining, and cannot decide a user's rights yet. Retry.");
+    throw stillJoining();
   }
 
   /** Stores the call for all members. `applied` resolves when this member's connections follow the new answers. */

@@ -1,0 +1,60 @@
+/** A member never shows a space that it has not received as empty, and says how fresh its copy is. */
+import { expect, test } from 'vitest';
+import { Client } from '../../../../src/api/client/index.ts';
+import type { Store } from '../../../../src/index.ts';
+import { holdersOf, openCluster, openMember } from '../../../support/features/spaces.ts';
+import { run } from '../../../support/processes/cli-process.ts';
+import { afterEachTidy, codeOf, temporaryDir, until } from '../../../support/stores.ts';
+
+afterEachTidy();
+
+async function write(store: Store, w: 'one' | 'all'): Promise<void> {
+  await using space = await store.space('a');
+  await space.with({ w }).register('plan').set('paid');
+}
+
+async function read(store: Store): Promise<unknown> {
+  await using space = await store.space('a');
+  return space.register('plan').get();
+}
+
+test('a member that is no holder opens a space with its data, or not at all', async () => {
+  const { holders, others } = holdersOf(await openCluster(2, { copies: 1 }), 'a');
+  const [holder, guest] = [...holders, ...others] as [Store, Store];
+  await write(holder, 'all');
+  expect(await read(guest)).toBe('paid');
+
+  await holder.close();
+  await until(() => guest.status().links.length === 0);
+  expect(await guest.space('a', { timeoutMs: 50 }).catch(codeOf)).toBe('SpaceUnavailable');
+  await using sloppy = await guest.space('a', { sloppy: true });
+  await sloppy.counter('visits').add(1);
+  expect(sloppy.status().freshness?.state).toBe('stale');
+});
+
+test('a holder that was off, and a member that has just joined, wait for a space that they lack', async () => {
+  const dir = temporaryDir();
+  const [a, b] = (await openCluster(2, { each: (i) => (i === 1 ? { dir } : {}) })) as [Store, Store];
+  await b.close();
+  await write(a, 'one');
+  const back = await openMember({ dir }, [a]);
+  const overHttp = new Client(`http://127.0.0.1:${back.port}`).space('a').register('plan').get();
+  expect(await Promise.all([read(back), overHttp])).toEqual(['paid', 'paid']);
+  expect(await read(await openMember({}, [a]))).toBe('paid');
+});
+
+test('a space is not current just because the default space is', async () => {
+  const [a, b] = (await openCluster(2)) as [Store, Store];
+  await write(b, 'all');
+  await using space = await a.space('a');
+  const list = () => run(['ls', '--space', 'a', '--require-current', '--url', `http://127.0.0.1:${a.port}`]);
+  await until(() => space.status().freshness?.state === 'current');
+  expect(await list()).toMatchObject({ code: 0, err: '' });
+
+  await b.close();
+  await until(() => a.status().freshness?.isRestSwitchedOff === true && a.status().freshness?.state === 'current');
+  expect(space.status().freshness).toMatchObject({ state: 'stale', unheard: [{ name: 'm1', reason: 'absent' }] });
+  expect(await list()).toMatchObject({ code: 1, err: expect.stringContaining('m0 may lack writes of the member m1') });
+  // The holder that is left goes on working.
+  expect(await read(a)).toBe('paid');
+});
