@@ -6,7 +6,7 @@
 #     docker compose -f ops/compose.yaml up
 #
 # Each node saves the key in its volume at its first start. The ports are published on loopback only. Requests through
-# them count as remote and need a token.
+# them need a token, as from `docker compose -f ops/compose.yaml exec ann hearsay token create me --mode admin`.
 
 x-node: &node
   image: hearsay:local

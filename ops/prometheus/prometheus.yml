@@ -1,5 +1,5 @@
 # Scrapes the nodes. Create the token with `hearsay token create prometheus --mode read` on any member, and save it where
-# only Prometheus can read it. Scrapes from the node's own machine need no token.
+# only Prometheus can read it.
 
 global:
   scrape_interval: 15s

@@ -60,11 +60,13 @@ async function startMailbox() {
   return { url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`, mails };
 }
 
-/** Runs the command of the mirror's unit beside a member. */
-function startMirror(app: string, program: string, member: DeployedMember, to: string): Running {
+/** Runs the command of the mirror's unit beside a member, with a token as in docs/apps/DEPLOY.md. */
+async function startMirror(app: string, program: string, member: DeployedMember, to: string): Promise<Running> {
   const unit = readFileSync(join(repository, 'ops/app/hearsay-mirror.service'), 'utf8');
   const args = /^ExecStart=\/usr\/bin\/env hearsay (.*)$/m.exec(unit)![1]!.split(' ');
-  const mirror = new Running(args, { program, cwd: app, env: { HEARSAY_URL: member.url, HEARSAY_MIRROR_TO: to } });
+  const token = (await member.run('token', 'create', 'mirror', '--mode', 'admin')).trim();
+  const env = { HEARSAY_URL: member.url, HEARSAY_MIRROR_TO: to, HEARSAY_TOKEN: token };
+  const mirror = new Running(args, { program, cwd: app, env });
   mirror.child.stderr?.on('data', (text: string) => (member.log += text));
   later(() => mirror.stop('SIGKILL'));
   return mirror;
@@ -87,7 +89,7 @@ test.skipIf(!hasCaddy || !hasPostgres)(
     const program = join(app, 'node_modules/hearsay/dist/bin/hearsay.js');
     const [web, backend] = [join(app, 'dist/web'), join(app, 'dist/server/backend.js')];
     await site.start({ web, backend, program, env: { ...signIn, NOTIFY_URL: mailbox.url } });
-    const mirrors = members.map((member) => startMirror(app, program, member, postgres.url));
+    const mirrors = await Promise.all(members.map((member) => startMirror(app, program, member, postgres.url)));
     const [ann, bob] = await Promise.all([TeamUser.at(site.url), TeamUser.at(site.url)]);
 
     const expected: ShownTask[] = [];
