@@ -14,6 +14,7 @@ import { resolve } from 'node:path';
 import { type Backend, open, type OpenOptions, type Sighting, type Store } from '../../src/index.ts';
 import { networkProblemsOf } from '../../src/api/diagnosis/network.ts';
 import { shownStatus } from '../../src/api/diagnosis/shown-status.ts';
+import { OWNER_FILE, readOwnerToken } from '../../src/platform/auth/owner.ts';
 import { reachableHosts } from '../../src/platform/discovery/addresses.ts';
 import { PORT_DEFAULT } from '../input/arguments.ts';
 import { parseNodeUrl } from '../access/client.ts';
@@ -361,6 +362,19 @@ function consoleUrl(store: Store, options: Settings): string | null {
   return port === undefined ? null : `${urlOf(host, port, options.tlsCert !== undefined)}/ui/`;
 }
 
+/** Only a terminal gets the link that signs in, because other output ends up in a log. `where` is the option `--url`. */
+function consoleRows(store: Store, options: Settings, { key }: Credentials, where: string): string[][] {
+  const url = consoleUrl(store, options);
+  if (url === null) return [];
+  if (key === undefined) return [['console', url]];
+  const token = isTerminal ? readOwnerToken(resolve(options.dir, OWNER_FILE)) : undefined;
+  if (token !== undefined) return [['console', `${url}#token=${token}`]];
+  return [
+    ['console', url],
+    ['', `For a link that signs in: ${ownCommand().client} console${where}`],
+  ];
+}
+
 /** Returns the URL for Redis clients at the node's first address. */
 function redisUrl(store: Store, options: Settings): string {
   const [host = options.host] = reachableHosts(options.host, networkInterfaces());
@@ -423,7 +437,7 @@ async function introduce(store: Store, options: Settings, credentials: Credentia
   const served = [
     ['listening', urlsOf(store, options).join(', ')],
     ...(options.serve === undefined ? [] : [['app', invitation ?? appUrl(store, options)]]),
-    ...(options.console === false ? [] : [['console', consoleUrl(store, options) ?? '']]),
+    ...consoleRows(store, options, credentials, where),
     ...(options.redis === undefined ? [] : [['redis', redisUrl(store, options)]]),
     ['try', `${ownCommand().client} set greeting hello${where}`],
   ];

@@ -216,8 +216,9 @@ async function start(
     const { authorize, identify = identifyOfBackend } =
       typeof given === 'string' ? await loadAuthorize(server, files, given, oidc !== undefined) : { authorize: given };
     const dir = resolve(root, options.dir ?? DIR_DEFAULT);
-    const { developmentKey } = await import('./development-key.ts');
-    const key = needsOwnKey(provided) ? developmentKey(dir) : options.key;
+    const { consoleToken, developmentKey } = await import('./development-key.ts');
+    const ownKey = needsOwnKey(provided) ? developmentKey(dir) : undefined;
+    const key = ownKey ?? options.key;
     const store = await openListening(root, port, {
       // Pages also dial the addresses that a node advertises. Other devices cannot reach its own port.
       addresses: [originOf(server, bound)],
@@ -234,7 +235,11 @@ async function start(
     if (authorize !== undefined && options.join === undefined && store.spaces.copies === null)
       await store.spaces.enable().catch(({ message }: Error) => logger.error(`hearsay: ${message}`));
     logger.info(`  ➜  hearsay: npx hearsay ls --url ${store.port}`);
-    if (store.consolePort !== undefined) logger.info(`  ➜  hearsay console: http://127.0.0.1:${store.consolePort}/ui/`);
+    const page = `http://127.0.0.1:${store.consolePort}/ui/`;
+    // Output that is not a terminal may end up in a log, and a given key may be that of a real cluster.
+    const link = ownKey && process.stdout.isTTY ? `${page}#token=${consoleToken(ownKey)}` : undefined;
+    const howToSignIn = key === undefined ? '' : ` (to sign in: npx hearsay console --url ${store.port})`;
+    if (store.consolePort !== undefined) logger.info(`  ➜  hearsay console: ${link ?? page + howToSignIn}`);
     const isExposed = !/^(127\.|::1$)/.test(bound.address);
     if (isExposed && devSignIn && isDevelopment(server))
       logger.warn('  ➜  hearsay: every device that reaches this server can sign in as any user.');
