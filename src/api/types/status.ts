@@ -81,6 +81,11 @@ export interface CatchUp {
 export interface SpacesStatus {
   /** Leaves only. Live values can be behind it, so an app that shows them uses `liveCatchUp`. */
   readonly catchUp?: CatchUp;
+  /**
+   * Members only, and absent if the cluster has no write rules. `missing` means that this member was started without them,
+   * and so takes no writes from users. A read-only store says `on`.
+   */
+  readonly writeRules?: 'on' | 'missing';
   /** Members only: the recovery window and its progress, until 30 days after it has closed. */
   readonly recovery?: RecoveryStatus;
   /**

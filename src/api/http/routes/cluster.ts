@@ -205,6 +205,10 @@ const STATUS: Schema = object(
     'feeds?': list(FEED_STATUS),
     'appServers?': list(APP_SERVER),
     'backups?': BACKUPS_STATUS,
+    'writeRules?': {
+      ...oneOf('on', 'missing'),
+      description: 'Absent if the cluster has no write rules. A member that was started without them says `missing`.',
+    },
     'recovery?': RECOVERY_STATUS,
     'turnedAway?': list(
       object(
