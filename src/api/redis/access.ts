@@ -15,15 +15,17 @@ import type { Replica } from '../../core/replica/replica.ts';
 import { Catalog } from '../../core/schema/catalog.ts';
 import { QUORUM_TIMEOUT_MS } from '../../runtime/node/limits.ts';
 import type { Node } from '../../runtime/node/node.ts';
+import type { MemberSpaces } from '../../runtime/spaces/member-spaces.ts';
 import type { Caller } from '../http/route.ts';
 import { type Authority, callerAs, hasEnded, OWNER } from '../http/server/callers.ts';
 import { schemaOf } from '../types/api-schema.ts';
-import type { ApiSpaces } from '../types/api-spaces.ts';
+import type { ApiSpace } from '../types/api-spaces.ts';
 import type { ApiStore } from '../types/api-store.ts';
 import { Keyspace } from './data/keyspace.ts';
 import { LiveRecords } from './data/live-records.ts';
 import { COUNTED_LISTS_MAX } from './limits.ts';
 import { loadingError, watchLoading } from './loading.ts';
+import { Permits } from './permits.ts';
 import { RedisError } from './replies.ts';
 import { hostOf } from '../../../crdts/handles/host-owner.ts';
 import type { RunningHost } from '../types/hosts.ts';
@@ -31,7 +33,7 @@ import type { RunningHost } from '../types/hosts.ts';
 export interface AccessParts {
   readonly store: ApiStore;
   readonly node: Node;
-  readonly spaces: ApiSpaces;
+  readonly spaces: MemberSpaces<ApiSpace>;
   /** Undefined if the node has no key. */
   readonly authority: Authority | undefined;
   readonly hasRules: boolean;
@@ -54,12 +56,14 @@ export class Access {
   /** See loading.ts. */
   readonly isLoading: () => boolean;
   readonly #parts: AccessParts;
+  readonly #permits: Permits;
   readonly #liveRecords = new WeakMap<Replica, LiveRecords>();
 
   constructor(parts: AccessParts) {
     const { store, node } = parts;
     const { holders } = this.#replicaOf(store);
     this.#parts = parts;
+    this.#permits = new Permits(node, parts.spaces);
     this.isLoading = watchLoading({
       isReady: () => store.status().isReady,
       isConnected: () => node.hasMember,
@@ -159,7 +163,19 @@ export class Access {
       if (node.isRemoved) throw new RedisError('READONLY This node was removed from its cluster. Use another one');
       if (space !== undefined && !spaces.has(space)) spaces.countCreation(space, caller.token!);
     };
-    return new Keyspace({ host, replica, live, caller, w, hasRules, catalog, beforeWrite });
+    const permits = this.#permits;
+    return new Keyspace({
+      space: space ?? '',
+      host,
+      replica,
+      live,
+      permits,
+      caller,
+      w,
+      hasRules,
+      catalog,
+      beforeWrite,
+    });
   }
 }
 

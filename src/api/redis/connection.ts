@@ -1,7 +1,7 @@
 /**
  * One client's socket. It runs the commands in order, without waiting for earlier writes, so that a pipeline shares its fsyncs.
  *
- *     open ──AUTH, HELLO, WAIT, a slice of a delete──▶ blocked ──its result──▶ open
+ *     open ──AUTH, HELLO, WAIT, a permit, a slice of a delete──▶ blocked ──its result──▶ open
  *       └──QUIT, the end of the input, a fatal error──▶ ending ──the last reply is sent──▶ closed
  *
  * Invariants: a command that has run gets its reply before the connection ends, unless the client does not read or is evicted.
@@ -199,17 +199,22 @@ export class Connection {
     } catch (error) {
       this.#replies.add(this.#encodeError(job.explain(error)));
     }
+    this.#endJob();
+  }
+
+  #endJob(): void {
+    this.#job?.release();
     this.#job = undefined;
   }
 
-  /** The disk and the quorum set the pace of a job that has several batches. */
+  /** Waits for permits, or lets the disk and the quorum set the pace of a job that has several batches. */
   async #pauseFor(job: Job, written: Result['written']): Promise<void> {
     this.#state = 'blocked';
     try {
       await written;
     } catch (error) {
       if (!this.#isOver) this.#replies.add(this.#encodeError(job.explain(error)));
-      this.#job = undefined;
+      this.#endJob();
     }
     if (this.#isOver) return;
     this.#state = 'open';
@@ -297,7 +302,7 @@ export class Connection {
   end(reason?: unknown): void {
     if (this.#isOver) return;
     this.#state = 'ending';
-    this.#job = undefined;
+    this.#endJob();
     this.#parser = new Parser();
     this.#lifetime.abort(CLOSING);
     if (reason !== undefined) this.#replies.add(this.#encodeError(reason));
@@ -326,6 +331,7 @@ export class Connection {
 
   #closed(): void {
     this.#state = 'closed';
+    this.#endJob();
     this.#lifetime.abort(CLOSING);
     this.#releaseAll();
   }

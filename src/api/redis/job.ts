@@ -1,25 +1,22 @@
 /**
  * Runs one data command, or those of a `MULTI`, as one batch. Most jobs end in their first step. A long read takes a step for each
  * page, and an attempt that throws `Again` is repeated in the next step. Only a long delete has several batches, one in each step.
+ * An exclusive command may first have to wait for other members (permits.ts).
  */
 import { HearsayError, hasCode } from '../../../crdts/errors/error.ts';
-import type { Arguments, Call, Command, Paged } from './commands/command.ts';
+import type { Call, Paged, Request } from './commands/command.ts';
 import type { Cursors } from './commands/cursors.ts';
+import { exclusiveKeysOf } from './commands/exclusive.ts';
 import type { Keyspace } from './data/keyspace.ts';
 import { Again, tooMuchWork, type Transaction } from './data/transaction.ts';
-import { RedisError, type Reply } from './replies.ts';
+import type { Claim } from './permits.ts';
+import { type Bytes, RedisError, type Reply } from './replies.ts';
 
 /** Enough for ten million tombstones. It ends a job whose caches keep being emptied. */
 const ATTEMPTS_MAX = 1_000;
 
-export interface Request {
-  readonly name: string;
-  readonly command: Command;
-  readonly args: Arguments;
-}
-
 export interface Result {
-  /** Undefined if the job has written a part, and needs another step. */
+  /** Undefined if the job needs another step: it has written a part, or waits for permits. */
   readonly reply: Reply | undefined;
   /** The reply or the next step must wait for this. If it rejects, the client gets that error instead. */
   readonly written?: PromiseLike<unknown> | undefined;
@@ -32,6 +29,9 @@ export class Job {
   readonly #cursors: Cursors;
   /** An array for a `MULTI`. */
   readonly #requests: Request | Request[];
+  /** Undefined unless the job is exclusive. */
+  readonly #exclusiveKeys: readonly Bytes[] | undefined;
+  #claim: Claim | undefined;
   /** The read or delete that a lone command has begun. */
   #paged: Paged | undefined;
   #attemptCount = 0;
@@ -42,6 +42,7 @@ export class Job {
     this.#keyspace = keyspace;
     this.#cursors = cursors;
     this.#requests = requests;
+    this.#exclusiveKeys = exclusiveKeysOf(requests);
   }
 
   get heldBytes(): number {
@@ -51,6 +52,12 @@ export class Job {
   /** Returns undefined if the job needs another step. If it throws, this step has written nothing. */
   step(): Result | undefined {
     const requests = this.#requests;
+    const keys = this.#exclusiveKeys;
+    const { parts } = this.#keyspace;
+    if (keys !== undefined && this.#claim === undefined) {
+      this.#claim = parts.permits.claim(parts, keys);
+      if (this.#claim !== undefined) return { reply: undefined, written: this.#claim.ready };
+    }
     const transaction = this.#keyspace.begin();
     let reply: Reply | undefined;
     try {
@@ -68,11 +75,19 @@ export class Job {
       : requests.command.isWrite;
     if (!isWrite) return reply === undefined ? undefined : { reply };
     const written = this.#keyspace.commit(transaction);
+    if (keys !== undefined && transaction.hasWritten) parts.permits.wrote(parts, keys);
     if (reply === undefined) {
       this.#attemptCount = 0;
-      this.#hasDeleted ||= transaction.edits.length > 0 || transaction.largeRemoval !== undefined;
+      this.#hasDeleted ||= transaction.hasWritten;
+      this.release();
     }
     return { reply, written };
+  }
+
+  /** Lets other members have the job's keys. Call when the job is over or dropped. Idempotent. */
+  release(): void {
+    this.#claim?.release();
+    this.#claim = undefined;
   }
 
   /** Returns the error for the client, who must learn that earlier steps stand. */

@@ -8,12 +8,12 @@
 import { hasCode } from '../../../crdts/errors/error.ts';
 import { unreachable } from '../../core/protocol/unreachable.ts';
 import type { Login } from './access.ts';
-import { type Arguments, type Command, numberOf, syntaxError } from './commands/command.ts';
+import { type Arguments, keysIn, numberOf, type Request, syntaxError } from './commands/command.ts';
 import type { Cursors } from './commands/cursors.ts';
 import { commandOf, noSuchDatabase, type SessionCommand, unknownSubcommand } from './commands/table.ts';
 import { nameOf } from './data/values.ts';
 import { helloOf, infoOf, type ServerFacts } from './info.ts';
-import { Job, type Request } from './job.ts';
+import { Job } from './job.ts';
 import type { KeyCounts } from './key-counts.ts';
 import { COMMAND } from './limits.ts';
 import { loadingError } from './loading.ts';
@@ -136,7 +136,8 @@ export class Session {
     if (!('run' in command)) throw new RedisError('UNSUPPORTED Command not allowed inside a transaction');
     this.#checkDatabase(name);
     this.#checkLoaded(name);
-    this.#checkRights(command, words);
+    const request = { name, command, args: words.slice(1) as unknown as Arguments };
+    this.#checkRights(request);
     if (queue === 'doomed') return QUEUED;
     queue.wordCount += words.length;
     queue.bytes += bytesIn(words);
@@ -144,17 +145,16 @@ export class Session {
       throw new RedisError(
         `FAILED a transaction has at most ${COMMAND.wordsMax} arguments and ${COMMAND.bytesMax} bytes`,
       );
-    queue.requests.push({ name, command, args: words.slice(1) as unknown as Arguments });
+    queue.requests.push(request);
     this.#queue = queue;
     return QUEUED;
   }
 
   /** As in Redis, a missing right is refused before `EXEC`. After an error from `EXEC`, phpredis waits for more replies. */
-  #checkRights({ keys: [first, last, step], isWrite }: Command, words: readonly Bytes[]): void {
+  #checkRights(request: Request): void {
     const { keyspace } = this.#parts.login()!;
     try {
-      for (let at = first; step > 0 && at <= (last < 0 ? words.length + last : last); at += step)
-        keyspace.checkRight(nameOf(words[at]!), isWrite);
+      for (const key of keysIn(request)) keyspace.checkRight(nameOf(key), request.command.isWrite);
     } catch (error) {
       // The command meets any other error again when it runs.
       if (!hasCode(error, ['NotPermitted'])) return;

@@ -16,7 +16,7 @@ import { followRenewals } from '../http/server/certificate-renewal.ts';
 import type { AppFiles } from '../http/static/app-files.ts';
 import type { ConsoleFiles } from '../http/static/console.ts';
 import type { Files } from '../http/static/files.ts';
-import type { ApiSpaces } from '../types/api-spaces.ts';
+import type { ApiSpace } from '../types/api-spaces.ts';
 import { runningNodeOf } from '../types/running-node.ts';
 import type { PortFacts } from '../types/warnings.ts';
 import { answerWithoutUpgrade, closeHttpServer, createHttpServer, listen } from '../http/server/server.ts';
@@ -28,6 +28,7 @@ import { Invitations } from '../../platform/auth/invitation.ts';
 import { openFilesMax } from '../../platform/system/open-files.ts';
 import { attachSyncServer } from '../../platform/transport/ws.ts';
 import type { Config, ListenConfig } from '../../runtime/options/options.ts';
+import type { MemberSpaces } from '../../runtime/spaces/member-spaces.ts';
 import { UserTokens } from '../../runtime/leaves/user-tokens.ts';
 import { appServersOf } from './app-reports.ts';
 import { PageAdmission } from './page-admission.ts';
@@ -135,7 +136,9 @@ export async function serve(
     }
     if (where.redis !== null) {
       const loaded = await import('../redis/server.ts');
-      const spaces = store.spaces as ApiSpaces;
+      const spaces = store.spaces as MemberSpaces<ApiSpace>;
+      // Redis ports reach each other through its tunnels, also while spaces are off.
+      await spaces.running.start();
       const { w } = config.consistency;
       redis = new loaded.RedisServer({ store, node, spaces, authority, hasRules, w, logger, certificate });
       redisPort = await redis.listen({ host, port: where.redis });

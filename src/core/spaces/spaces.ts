@@ -65,6 +65,8 @@ export interface SlotSum {
 export class Spaces {
   /** Takes the channels that other members open with `openTunnel`. Without it they are refused. */
   onTunnel: ((channel: Channel, header: Uint8Array) => void) | undefined;
+  /** Whether a tunnel is refused while spaces are not enabled. */
+  needsSpaces: (header: Uint8Array) => boolean = () => true;
   readonly #parts: CopiesParts;
   readonly #copies: Copies;
   readonly #fetching: Fetching;
@@ -254,7 +256,8 @@ export class Spaces {
       case 'open':
         return isOff ? peer.accept(message).close(...NOT_YET) : this.#copies.opened(peer, message);
       case 'tunnel':
-        if (isOff || this.onTunnel === undefined) return peer.accept(message).close(...NOT_YET);
+        if ((isOff && this.needsSpaces(message.header)) || this.onTunnel === undefined)
+          return peer.accept(message).close(...NOT_YET);
         return this.onTunnel(peer.accept(message), message.header);
       case 'summary':
         return this.#comparing.summarised(peer, message);

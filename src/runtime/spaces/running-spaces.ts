@@ -2,8 +2,8 @@
  * Starts and stops the state machine of a member's spaces, feeds it the membership and the lanes, and lets callers wait
  * for it. member-spaces.ts builds the API on it.
  *
- * The machine's code is imported when spaces are enabled here or a peer speaks of them, so a cluster without spaces pays
- * nothing.
+ * The machine's code is imported when spaces are enabled here, a peer speaks of them, or the Redis port needs its tunnels.
+ * Other clusters pay nothing.
  *
  * A *lane* carries the messages of spaces on a link between two members (src/runtime/mesh/lanes.ts). The *settings* say
  * that spaces are enabled, and with how many copies. `copies` is null until this member has them.
@@ -24,7 +24,7 @@ import type { Node } from '../node/node.ts';
 import { Waiters } from '../../platform/system/waiters.ts';
 import type { Driver } from './driver.ts';
 import type { NameWatch } from './name-watch.ts';
-import { Tunnels } from './tunnels.ts';
+import { needsSpaces, Tunnels } from './tunnels.ts';
 import type { MemberSpacesOptions, NodeCopy, SpacesRuntime } from './contract.ts';
 
 const LANE = { byte: SPACES_BYTE, flag: 'readsSpaces' } as const;
@@ -134,6 +134,7 @@ export class RunningSpaces {
       enabled: () => this.#enabled(),
     });
     driver.machine.onTunnel = (channel, header) => this.tunnels.accept(channel, header);
+    driver.machine.needsSpaces = needsSpaces;
     return driver;
   }
 

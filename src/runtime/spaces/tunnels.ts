@@ -9,18 +9,32 @@ import type { Logger } from '../node/logger.ts';
 
 /**
  * What a tunnel carries: forwarded HTTP requests, a relayed leaf, the question which spaces were deleted, a leaf's file
- * connection, a poll about the contents of files, a change feed's requests, the question whether a holder has a leaf's events, or the
- * versions of the spaces that a leaf keeps up to date.
+ * connection, a poll about the contents of files, a change feed's requests, the question whether a holder has a leaf's events, the
+ * versions of the spaces that a leaf keeps up to date, or the permits of Redis ports.
  */
-export type TunnelKind = 'http' | 'leaf' | 'deleted' | 'files' | 'file-poll' | 'feed' | 'history' | 'changes';
+export type TunnelKind =
+  'http' | 'leaf' | 'deleted' | 'files' | 'file-poll' | 'feed' | 'history' | 'changes' | 'permits';
 
 export type AcceptTunnel = (channel: Channel, header: Uint8Array) => void;
 
 /** A kind's index is transmitted as the first byte of the header. Add new kinds at the end, and remove none. */
-const KINDS: readonly TunnelKind[] = ['http', 'leaf', 'deleted', 'files', 'file-poll', 'feed', 'history', 'changes'];
+const KINDS: readonly TunnelKind[] = [
+  'http',
+  'leaf',
+  'deleted',
+  'files',
+  'file-poll',
+  'feed',
+  'history',
+  'changes',
+  'permits',
+];
 
 export const headerOf = (kind: TunnelKind, header: Uint8Array): Uint8Array =>
   Buffer.concat([Uint8Array.of(KINDS.indexOf(kind)), header]);
+
+/** Whether the tunnel with this header is refused until spaces are enabled. */
+export const needsSpaces = (header: Uint8Array): boolean => KINDS[header[0] ?? -1] !== 'permits';
 
 export class Tunnels {
   readonly handlers = new Map<TunnelKind | undefined, AcceptTunnel>();

@@ -50,6 +50,21 @@ export interface Command extends Signature {
   readonly runInSlices?: (call: Call, args: Arguments) => Paged;
 }
 
+export interface Request {
+  /** In lower case. */
+  readonly name: string;
+  readonly command: Command;
+  readonly args: Arguments;
+}
+
+export function keysIn({ command, args }: Request): Bytes[] {
+  const [first, last, step] = command.keys;
+  const keys: Bytes[] = [];
+  for (let at = first; step > 0 && at <= (last < 0 ? args.length + 1 + last : last); at += step)
+    keys.push(args[at - 1]!);
+  return keys;
+}
+
 export type Commands = Readonly<Record<string, Command>>;
 
 export const KEYS = { none: [0, 0, 0], one: [1, 1, 1], two: [1, 2, 1], all: [1, -1, 1], pairs: [1, -1, 2] } as const;

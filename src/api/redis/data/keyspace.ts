@@ -9,6 +9,7 @@ import type { Write } from '../../../runtime/node/write.ts';
 import type { Caller } from '../../http/route.ts';
 import { checkKey, checkMode } from '../../http/server/callers.ts';
 import type { ResolvedWriteOptions } from '../../types/hosts.ts';
+import type { Permits, Scope } from '../permits.ts';
 import type { Bytes } from '../replies.ts';
 import { Key } from './key.ts';
 import { Transaction, type TransactionParts } from './transaction.ts';
@@ -17,7 +18,8 @@ import { nameOf } from './values.ts';
 /** Asking the rules about a record costs about as much as reading so many. */
 const VALIDATION_WORK = 7;
 
-export interface KeyspaceParts extends TransactionParts {
+export interface KeyspaceParts extends TransactionParts, Scope {
+  readonly permits: Permits;
   readonly caller: Caller;
   /** The node's default. */
   readonly w: Level | undefined;

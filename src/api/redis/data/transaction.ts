@@ -183,6 +183,10 @@ export class Transaction implements Host<void>, Budget {
     ];
   }
 
+  get hasWritten(): boolean {
+    return (this.#draft?.edits.length ?? 0) > 0 || this.largeRemoval !== undefined;
+  }
+
   /** Throws `BatchTooLarge`. */
   write(edits: readonly Edit[]): void {
     const { host, replica } = this.#parts;
