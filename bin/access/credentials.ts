@@ -248,7 +248,7 @@ function keepUnconfirmed(dir: string, key: ClusterKey): void {
 
 function keepKey(dir: string, key: ClusterKey, file = keyFileOf(dir)): void {
   try {
-    makeDirectory(dir);
+    makeDirectory(dir, 0o700);
   } catch (cause) {
     throw notWritable(dir, cause);
   }
@@ -256,10 +256,10 @@ function keepKey(dir: string, key: ClusterKey, file = keyFileOf(dir)): void {
 }
 
 /** Avoids `recursive`, which loops forever where directories cannot be created, as in /proc. */
-function makeDirectory(dir: string): void {
+function makeDirectory(dir: string, mode = 0o777): void {
   if (existsSync(dir)) return;
   makeDirectory(dirname(dir));
-  mkdirSync(dir);
+  mkdirSync(dir, { mode });
   syncDirectory(dirname(dir));
 }
 

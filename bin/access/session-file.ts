@@ -45,7 +45,7 @@ export class SessionFile {
     if (this.#file === undefined || token === null) return;
     const others = linesOf(this.#file).filter((line) => !this.#isOwn(line));
     try {
-      writeFileSync(this.#file, [...others, token + this.#suffix, ''].join('\n'));
+      writeFileSync(this.#file, [...others, token + this.#suffix, ''].join('\n'), { mode: 0o600 });
     } catch (error) {
       const text = `Cannot write the session to ${this.#file} (${(error as Error).message}).`;
       throw new Failure(EXIT.failed, 'OutputFailed', text, { cause: error });

@@ -249,8 +249,9 @@ export class SpaceApi extends Handles<Write, WritingHost> {
    * data file cannot reuse free space. Throws `InvalidClock`, `BackupAhead`, `RecordDamaged`, `StorageClosed`, or the
    * signal's reason.
    *
-   *     await pipeline(store.backup(), createWriteStream('monday.backup'));
-   *     await pipeline(store.backup({ since: await backupSince('monday.backup') }), createWriteStream('tuesday.backup'));
+   *     await pipeline(store.backup(), createWriteStream('monday.backup', { mode: 0o600 }));
+   *     const since = await backupSince('monday.backup');
+   *     await pipeline(store.backup({ since }), createWriteStream('tuesday.backup', { mode: 0o600 }));
    */
   backup(options: BackupOptions = {}): AsyncGenerator<Uint8Array, void> {
     return this.#backend.backup(options);

@@ -14,7 +14,7 @@
  * ⚑ reader-seen: LMDB's table of active readers (`lock.mdb`) is deleted too, so that readers of the old file are not
  * mistaken for readers of the new one.
  */
-import { chmod, mkdir, stat } from 'node:fs/promises';
+import { mkdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { HearsayError, hasCode } from '../../../../crdts/errors/error.ts';
 import type { Key, OrderedStore } from '../../../../crdts/ordered/store.ts';
@@ -67,7 +67,7 @@ export async function compactLmdb(
   try {
     // A killed compaction may have left this directory behind.
     await removeCompaction(dir);
-    await mkdir(workDir).catch((cause: NodeJS.ErrnoException) =>
+    await mkdir(workDir, { mode: 0o700 }).catch((cause: NodeJS.ErrnoException) =>
       Promise.reject(cause.code === 'EEXIST' ? nameTaken(dir, cause) : cause),
     );
     // The node's user must be able to remove it if this process is killed.
@@ -75,9 +75,7 @@ export async function compactLmdb(
     const [data, copy] = [join(dir, DATA_FILE), join(workDir, DATA_FILE)];
     if (await isWhole(dir, lock, settle === null)) await copyWhole(dir, workDir, signal);
     else await salvage(dir, workDir, settle as Settle, signal);
-    const [{ size: bytesBefore, mode }, { size: bytesAfter }] = [await stat(data), await stat(copy)];
-    // Some file systems have no modes.
-    await chmod(copy, mode).catch(() => {});
+    const [{ size: bytesBefore }, { size: bytesAfter }] = [await stat(data), await stat(copy)];
     // ⚑ only-original: the copy must be on disk before it replaces the original.
     await syncFile(copy);
     signal?.throwIfAborted();

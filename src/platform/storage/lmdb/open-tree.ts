@@ -17,13 +17,13 @@ import { isSound, isSoundWhileWritten } from '../integrity/soundness.ts';
 import { isPackedFormat } from '../packed/formats.ts';
 import { isFull } from '../disk-space.ts';
 import { corruptPageError, lmdbFailure, readerUnseen, storageFull } from '../storage-errors.ts';
-import { LogFilesOfDirectory } from '../wal/log-files.ts';
+import { LOG_NAMES, LogFilesOfDirectory } from '../wal/log-files.ts';
 import { DATA_FILE, LOCK_FILE, statOf } from './directory.ts';
 import { openEnvironment } from './environment.ts';
 import { foreign, initFormat, readFormat, RECORDS, refuseFormat, refuseOtherFile, upgradesFrom } from './format.ts';
 import { keyEncoder, LmdbTree, type Records, type Root } from './lmdb-tree.ts';
 import { type DirectoryLock, isLocked } from './lock.ts';
-import { makeOwned } from './owner.ts';
+import { closeToOthers, giveToOwner, makeOwned, OWNER_ONLY } from './owner.ts';
 import type { Lmdb, LmdbPlatform } from './platform.ts';
 import { canRegister, READERS_MAX } from './reader-table.ts';
 import { checkRelaxedMarker, endRelaxed } from './relaxed-marker.ts';
@@ -81,6 +81,8 @@ export async function openTree(
     root = isUnseen ? lmdb.open(rootOptions) : openEnvironment(lmdb, rootOptions);
     const format = readFormat(dir, root);
     if (lock !== undefined) {
+      await closeToOthers(dir, [DATA_FILE, ...LOG_NAMES]);
+      if (format === null) await giveToOwner(dir, [DATA_FILE]);
       if (isUnsynced) await endRelaxed(dir, root);
       if (format === null) initFormat(root, isUnfinished);
     }
@@ -135,6 +137,7 @@ type RootOptions = RootDatabaseOptionsWithPath & {
   readonly path: string;
   readonly batchStartThreshold: number;
   readonly maxReaders: number;
+  readonly permissionsMode: number;
 };
 
 export function lmdbOptions(options: TreeOptions, platform: LmdbPlatform): RootOptions {
@@ -148,6 +151,7 @@ export function lmdbOptions(options: TreeOptions, platform: LmdbPlatform): RootO
     // The initial size, as in lmdb-js. The map grows with the file.
     mapSize: 128 * 1024,
     maxReaders: READERS_MAX,
+    permissionsMode: OWNER_ONLY,
     readOnly,
     overlappingSync: false,
     // Writes are already batched, so lmdb need not batch them per turn of the event loop.

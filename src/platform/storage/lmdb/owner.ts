@@ -1,11 +1,25 @@
 /**
- * Sets the owner of a store's files. Root may compact or inspect the store of a node that runs as another user. Any
- * file created then must belong to that user, or the node could not open it.
+ * Sets the owner and the mode of a store's files. Only the owner may use them, because any other account could bypass
+ * the node's access control, and a directory from `mkdir` does not keep it out.
+ *
+ * Root may compact or inspect the store of a node that runs as another user. Any file created then must belong to that
+ * user, or the node could not open it.
  */
 import { randomUUID } from 'node:crypto';
 import { constants, existsSync, type Stats, statSync } from 'node:fs';
-import { link, open, rm } from 'node:fs/promises';
+import { chmod, link, lstat, open, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+
+export const OWNER_ONLY = 0o600;
+
+/** Closes the named files to other accounts. Skips a file that is missing, another user's, or on a disk without modes. */
+export async function closeToOthers(dir: string, names: readonly string[]): Promise<void> {
+  for (const path of names.map((name) => join(dir, name))) {
+    const found = await lstat(path).catch(() => null);
+    if (process.platform !== 'win32' && found?.isFile() && (found.mode & 0o077) !== 0)
+      await chmod(path, found.mode & 0o700).catch(() => {});
+  }
+}
 
 /** Returns the owner that files in `dir` should get, or null if they can stay with the current user. */
 function ownerOf(dir: string): Stats | null {
@@ -36,7 +50,7 @@ export async function makeOwned(dir: string, name: string): Promise<void> {
   const path = join(dir, name);
   if (owner === null || existsSync(path)) return;
   const draft = `${path}.${randomUUID()}`;
-  const file = await open(draft, 'wx', 0o664).catch(() => null);
+  const file = await open(draft, 'wx', OWNER_ONLY).catch(() => null);
   if (file === null) return;
   try {
     await file.chown(owner.uid, owner.gid);

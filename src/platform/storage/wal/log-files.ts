@@ -5,7 +5,7 @@
 import { constants, fdatasync, readFileSync, writeSync, writevSync } from 'node:fs';
 import { type FileHandle, open } from 'node:fs/promises';
 import { join } from 'node:path';
-import { giveToOwner } from '../lmdb/owner.ts';
+import { giveToOwner, OWNER_ONLY } from '../lmdb/owner.ts';
 import { unreadable } from '../storage-errors.ts';
 import { syncStoreDirectory } from '../fsync.ts';
 import { removePath } from '../held-files.ts';
@@ -64,8 +64,7 @@ export class LogFilesOfDirectory implements LogFiles {
 
   async open(): Promise<void> {
     for (const path of this.#paths) {
-      // Readable by the same users as the data file.
-      const handle = await open(path, constants.O_RDWR | constants.O_CREAT, 0o664);
+      const handle = await open(path, constants.O_RDWR | constants.O_CREAT, OWNER_ONLY);
       this.#files.push({ handle, bytes: (await handle.stat()).size });
     }
     await giveToOwner(this.#dir, LOG_NAMES);
