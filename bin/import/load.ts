@@ -6,7 +6,7 @@ import { usageFailure } from '../output/failure.ts';
 import { cutLine, note, oneLine, print, printJson } from '../output/output.ts';
 import { type NodeOptions, sourceOf } from '../access/source.ts';
 import { withAmounts } from './amounts.ts';
-import { unshownWarnings } from './collection/unshown.ts';
+import { checkShown } from './collection/shown.ts';
 import { csvTable } from './csv.ts';
 import { decodeFile } from './decode.ts';
 import { jsonTable } from './json.ts';
@@ -57,14 +57,15 @@ export async function importTable(file: string, bytes: Buffer, options: LoadOpti
   const summary = { file, ...detected, encoding, rows: rowCount, warnings };
   if (options.dryRun) return await preview(table, summary, options);
   await using source = await sourceOf(options);
+  // A CSV export is a copy of stored data, which may have hidden rows.
+  const unshown = detected.format === 'csv export' ? [] : await checkShown(source, table, options);
+  if (!json) for (const warning of unshown) note(warning);
   const stocks = new StockImport(options);
   const upload = new Upload(source, table, prefix, stocks);
   await upload.run(rowCount);
   const { written, unchanged, skipped } = upload;
   stocks.report();
   skipped.report();
-  const unshown =
-    detected.format === 'csv export' ? [] : await unshownWarnings(source, table, prefix, table.collections);
   if (json)
     return await printJson({
       ...summary,
@@ -74,7 +75,6 @@ export async function importTable(file: string, bytes: Buffer, options: LoadOpti
       ...skipped.json(),
       ...stocks.json(),
     });
-  for (const warning of unshown) note(warning);
   const rows = `${count(rowCount)} ${rowCount === 1 ? 'row' : 'rows'}`;
   note(`${rows}: ${count(written)} values written, ${count(unchanged)} unchanged`);
 }

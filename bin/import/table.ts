@@ -154,19 +154,13 @@ export const DEPTH_MAX = 32;
 
 export const SLASH_HINT = 'Change the id, or add --replace-slash _ to store it with an underscore.';
 
-/** Keys such as file paths have any number of prefixes, and asking for the schema of each takes a request. */
-const COLLECTIONS_MAX = 20;
-
 export interface Checked {
   readonly rowCount: number;
   readonly warnings: readonly string[];
-  /** The first few of the collections to which the keys could belong. */
-  readonly collections: ReadonlySet<string>;
 }
 
 /** Throws unless all keys differ and the store can hold every row. Warns of the rows that no collection shows. */
 export function checkRows(table: Table, prefix: string): Checked {
-  const collections = new Set<string>();
   const lines = new Map<string, number>();
   // Without a prefix, or in an export, a key such as people/7 includes the name of its collection. In all other cases,
   // the key is the id of a row, and a slash in it gets a warning.
@@ -181,8 +175,6 @@ export function checkRows(table: Table, prefix: string): Checked {
       );
     if (lines.set(key, line).size > ROWS_MAX) throw tooMany(line, 'rows');
     if (hasIds && key.includes('/') && cells[0]?.fields !== undefined) slashed.push(key);
-    const slash = (prefix + key).lastIndexOf('/');
-    if (slash > 0 && collections.size < COLLECTIONS_MAX) collections.add((prefix + key).slice(0, slash));
     const keyBytes = bytesOf(prefix + key, line) + 1;
     for (const { fields: [name] = [], element, value = null } of cells) {
       const fieldBytes = name === undefined ? 0 : bytesOf(name, line) + 1;
@@ -196,9 +188,9 @@ export function checkRows(table: Table, prefix: string): Checked {
     }
   }
   const [first] = slashed;
-  if (first === undefined) return { rowCount: lines.size, warnings: [], collections };
+  if (first === undefined) return { rowCount: lines.size, warnings: [] };
   const warning = `Line ${lines.get(first)}: the id ${quoted(first)} has a slash, so a collection under ${quoted(prefix)} will not show the row. Rows with such an id: ${count(slashed.length)}. ${SLASH_HINT}`;
-  return { rowCount: lines.size, warnings: [warning], collections };
+  return { rowCount: lines.size, warnings: [warning] };
 }
 
 /** Returns the size of a value as crdts/encoding/value.ts encodes it, or slightly more. Throws if it cannot be encoded. */

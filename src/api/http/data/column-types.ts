@@ -1,6 +1,6 @@
 /**
- * Guesses the type of a field that a row lacks and no description has. An unused counter or an empty set is not
- * stored. So the first row of the collection that has the field decides.
+ * Finds the type of a field that a row lacks. An unused counter or an empty set is not stored. So unless a description
+ * has the field, the first row of the collection that has the field decides.
  *
  * A *description* is a collection's schema as plain data (src/core/schema/description.ts). A *column* is the field of
  * one name in all rows of a collection.
@@ -17,6 +17,7 @@ import {
 } from '../../../../crdts/encoding/path.ts';
 import { ID, ID_SUFFIX, isId } from '../../../../crdts/rows/row-layout.ts';
 import type { Value } from '../../../../crdts/encoding/value.ts';
+import type { Catalog } from '../../../core/schema/catalog.ts';
 import { type FieldType, holds, kindAt, mismatch, thingsAt, typeAt } from './assignment.ts';
 
 /** The most fields that one request reads. Usually the first row answers. */
@@ -36,13 +37,15 @@ export const idIn = (key: string): string | undefined => /.\/([^/]+)$/s.exec(key
 /** Lives for one request. */
 export class ColumnTypes {
   readonly #host: Host<unknown>;
+  readonly #catalog: Catalog | undefined;
   readonly #searches = new Map<string, Search>();
   /** By collection and field: the key in which this request has last given the field a type. */
   readonly #written = new Map<string, string>();
   #readCount = 0;
 
-  constructor(host: Host<unknown>) {
+  constructor(host: Host<unknown>, catalog?: Catalog) {
     this.#host = host;
+    this.#catalog = catalog;
   }
 
   /** A batch may name a type in its first row only, after the search has passed that row. */
@@ -81,6 +84,9 @@ export class ColumnTypes {
 
   #takenType(prefix: string, field: string): TakenType | undefined {
     if (field === ID) return undefined;
+    const described = this.#catalog?.collection(prefix.slice(0, -1))?.storedAs(field) ?? [];
+    const only = described.length === 1 ? described[0]?.description.type : undefined;
+    if (only !== undefined) return only === 'register' ? undefined : only;
     const type = this.#find(prefix, field) ?? this.#writtenType(prefix, field);
     return type === 'counter' || type === 'stock' || type === 'set' || type === 'list' ? type : undefined;
   }

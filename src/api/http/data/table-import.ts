@@ -14,6 +14,7 @@ import { ITEMS_MAX } from '../../../core/inspect/listing.ts';
 import { prefixOf } from '../../../core/inspect/names.ts';
 import { importItems } from '../../../core/replica/data/import-items.ts';
 import { type ExportedItem, isContents } from '../../../core/replica/data/exported-item.ts';
+import type { Catalog } from '../../../core/schema/catalog.ts';
 import type { ApiStore } from '../../types/api-store.ts';
 import { fromJson, parseJson } from '../json.ts';
 import { Assignment, holds, isList, thingsAt, typeAt } from './assignment.ts';
@@ -46,9 +47,9 @@ function expiryFor(
 }
 
 /** Gives the type `stock` to the plain values whose place, or whose column in other rows, is a stock. */
-export function withStockTypes(store: ApiStore, items: readonly ExportedItem[]): ExportedItem[] {
+export function withStockTypes(store: ApiStore, catalog: Catalog, items: readonly ExportedItem[]): ExportedItem[] {
   const host = hostOf(store);
-  const columns = new ColumnTypes(host);
+  const columns = new ColumnTypes(host, catalog);
   const keys = new Set([...new Set(items.map(({ key }) => key))].filter((key) => hasOtherTypes(host, key)));
   const isStock = (item: ExportedItem): boolean => {
     const { key, fields = [] } = item;
@@ -64,10 +65,14 @@ export function withStockTypes(store: ApiStore, items: readonly ExportedItem[]):
 }
 
 /** Throws as `Assignment` and `importItems`. Nothing is written then. */
-export async function importKeepingTypes(store: ApiStore, given: readonly ExportedItem[]): Promise<object> {
+export async function importKeepingTypes(
+  store: ApiStore,
+  catalog: Catalog,
+  given: readonly ExportedItem[],
+): Promise<object> {
   const host = batchingHostOf(store);
   const keys = new Set([...new Set(given.map(({ key }) => key))].filter((key) => hasOtherTypes(host, key)));
-  const newTypes = typesOfNewFields(host, given);
+  const newTypes = typesOfNewFields(host, catalog, given);
   if (keys.size === 0 && newTypes.size === 0) return store.import(given);
   const typeOf = ({ key, fields = [], type, value, expiresMs }: ExportedItem): TypeName => {
     const isPlain = type === 'register' && value !== undefined && expiresMs === undefined;
@@ -114,12 +119,16 @@ function arrayIn(cell: Value): Value {
 }
 
 /** Returns the items that give a row its first value for a counter, set or list of its collection. Throws `TypeMismatch`. */
-function typesOfNewFields(host: Host<unknown>, items: readonly ExportedItem[]): Map<ExportedItem, TypeName> {
+function typesOfNewFields(
+  host: Host<unknown>,
+  catalog: Catalog,
+  items: readonly ExportedItem[],
+): Map<ExportedItem, TypeName> {
   const cells = items.filter(
     ({ fields, type, expiresMs }) => fields?.length === 1 && type === 'register' && !expiresMs,
   );
   const ids = new Map(cells.filter(({ fields }) => fields?.[0] === ID).map(({ key, value }) => [key, value]));
-  const columns = new ColumnTypes(host);
+  const columns = new ColumnTypes(host, catalog);
   const types = new Map<ExportedItem, TypeName>();
   for (const item of cells) {
     const { key, fields: [name = ''] = [], value = null } = item;

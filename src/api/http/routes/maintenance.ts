@@ -5,6 +5,7 @@ import type { Value } from '../../../../crdts/encoding/value.ts';
 import { endsLoser, type ExportedItem } from '../../../core/replica/data/exported-item.ts';
 import { FILE_FORMATS } from '../../text/collection-file.ts';
 import { decodeItems, IMPORT_ITEMS } from '../data/import-body.ts';
+import { catalogForWrites } from '../data/catalog.ts';
 import { cellsOf, importPlainRows } from '../data/rows/import.ts';
 import { importingStocks, STOCK_IMPORT_ANSWER, STOCK_IMPORT_BODY } from '../data/stock-import.ts';
 import { SHORTAGE_CODES } from '../data/stocks.ts';
@@ -401,13 +402,14 @@ async function importItems(call: Call): Promise<Answer> {
   const sent = decodeItems(body['items']);
   // Let other requests run between parsing the items and writing them.
   await setImmediate();
-  const result = body['keep'] === 'types' ? await importPlainRows(store, sent) : undefined;
+  const catalog = catalogForWrites(call);
+  const result = body['keep'] === 'types' ? await importPlainRows(store, catalog, sent) : undefined;
   if (result !== undefined) return { json: result };
   const given = sent.flatMap(cellsOf);
-  const items = body['keep'] === 'types' ? withStockTypes(store, given) : given;
+  const items = body['keep'] === 'types' ? withStockTypes(store, catalog, given) : given;
   const write = (skipped: ReadonlySet<object>): Promise<object> => {
     const rest = items.filter((item) => !skipped.has(item));
-    if (body['keep'] === 'types') return importKeepingTypes(store, rest);
+    if (body['keep'] === 'types') return importKeepingTypes(store, catalog, rest);
     return body['keep'] === 'expiry' ? importKeepingExpiry(store, rest) : store.import(rest);
   };
   return { json: await importingStocks(call, items, write) };

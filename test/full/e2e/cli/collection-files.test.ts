@@ -135,14 +135,42 @@ test('a request with one invalid row writes nothing, and a new row replaces left
   expect(jobs.get('a')).toMatchObject(valid.values);
 });
 
+test('an import by prefix writes nothing unless the app shows every row and value', async () => {
+  const { store, jobs, hearsay } = await member();
+  const load = (text: string) => hearsay(['import', '-', '--prefix', 'jobs/'], text);
+  const refused = {
+    'id,title,votes\na,A,1\nb,,2\n': 'Line 3, row "b", field "title"',
+    'id,title\na,A\nb,TODO\n': 'too vague',
+    'id,title,epic\na,A,gone\n': 'field "epic"',
+    'id,title,due\na,A,2027-01-15\n': 'field "due"',
+    'id,title,finished\na,A,true\n': 'stores this field as "done"',
+    'id,title,tags\na,A,red\n': 'field "tags"',
+  };
+  for (const [text, reason] of Object.entries(refused)) {
+    const { code, err } = await load(text);
+    expect([code, err]).toEqual([1, expect.stringContaining(reason)]);
+    expect(err).toContain('--collection jobs');
+  }
+  expect(await load('id,title\na,A\nb/c,B\n')).toMatchObject({ code: 1, err: expect.stringContaining('Nothing was') });
+  expect([...store.keys('jobs/')]).toEqual([]);
+
+  const good = await load('id,title,epic,done,votes,left,tags,extra\na,A,b,true,4,3,"[""red""]",x\nb,B,,,,,,\n');
+  expect(good).toMatchObject({ code: 0, err: expect.stringContaining('will not show "extra"') });
+  expect((await load('id,votes\nb,2\n')).code).toBe(0);
+  expect(['a', 'b'].map((id) => jobs.get(id))).toMatchObject([
+    { title: 'A', finished: true, votes: 4, left: 3, tags: ['red'] },
+    { title: 'B', votes: 2 },
+  ]);
+});
+
 test('an export has the rows that the app shows, also from a backup and a directory', async () => {
   const dir = temporaryDir();
   const from = await member({ dir, validate: [schemaRule(JOBS)], backups: { dir: temporaryDir() } });
   await from.load(FILE);
   await from.jobs.update('1', { cents: 7, hours: 2.5 });
-  const plain = 'id,title,epic,after,due,finished\norphan,O,gone,,,\nhidden,,,,,\nkept,K,,gone,soon,true\n';
-  const { err } = await from.hearsay(['import', '-', '--prefix', 'jobs/'], plain);
-  expect(err).toMatch(/not show "finished".*because of "epic".*line 2.*"title".*not show "due".*--collection jobs/s);
+  const stored = { orphan: { title: 'O', epic: 'gone' }, hidden: {}, kept: { title: 'K', after: 'gone', due: 'soon' } };
+  for (const [id, fields] of Object.entries(stored))
+    for (const [name, value] of Object.entries({ ...fields, id })) await from.store.map(`jobs/${id}`).set(name, value);
   await from.jobs.update('kept', { made: new Date(0) });
   const shown = from.jobs.query().get();
   const expectRestored = async (file: string): Promise<void> => {

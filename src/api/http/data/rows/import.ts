@@ -24,6 +24,7 @@ import type { Value } from '../../../../../crdts/encoding/value.ts';
 import { ITEMS_MAX } from '../../../../core/inspect/listing.ts';
 import type { ExportedItem } from '../../../../core/replica/data/exported-item.ts';
 import { type ImportResult, registerMatches } from '../../../../core/replica/data/import-items.ts';
+import type { Catalog } from '../../../../core/schema/catalog.ts';
 import type { ApiStore } from '../../../types/api-store.ts';
 import { ColumnTypes } from '../column-types.ts';
 import { batchingHostOf } from '../store-host.ts';
@@ -51,6 +52,7 @@ export const cellsOf = (item: ImportItem): ExportedItem[] =>
  */
 export async function importPlainRows(
   store: ApiStore,
+  catalog: Catalog,
   items: readonly ImportItem[],
 ): Promise<ImportResult | undefined> {
   // A repeated key must see the earlier item's writes.
@@ -58,7 +60,7 @@ export async function importPlainRows(
   const host = batchingHostOf(store);
   let plan: Plan | undefined;
   try {
-    plan = planOf(host, items);
+    plan = planOf(host, catalog, items);
   } catch (error) {
     // A later row may have another fault, which the general path reports first.
     if (!(error instanceof HearsayError)) throw error;
@@ -76,8 +78,8 @@ interface Plan {
 }
 
 /** Returns undefined if the rows need the general path. Throws for an invalid key, name or value. */
-function planOf(host: Host<unknown>, items: readonly RowItem[]): Plan | undefined {
-  const columns = new ColumnTypes(host);
+function planOf(host: Host<unknown>, catalog: Catalog, items: readonly RowItem[]): Plan | undefined {
+  const columns = new ColumnTypes(host, catalog);
   const nowMs = host.nowMs();
   const edits: Edit[] = [];
   let unchanged = 0;
