@@ -110,7 +110,13 @@ export async function undelete(prefix: string, flags: UndeleteOptions): Promise<
   const { at, parts, addAmounts, addCounters, dryRun, yes, json, ...options } = flags;
   await using source = await sourceOf(options);
   const ask = (backup: KeptBackup | undefined, isDryRun: boolean): Promise<Undeleted> =>
-    source.ask('POST', '/v1/undelete', {}, { prefix, backup: backup?.id, parts, addAmounts, dryRun: isDryRun }, WAIT);
+    source.ask(
+      'POST',
+      '/v1/undelete',
+      {},
+      { prefix, backup: backup?.id, parts, addAmounts, addCounters, dryRun: isDryRun },
+      WAIT,
+    );
   const plan = await ask(at && (await backupAt(source.data, at)), true);
   const latest = plan.backup ?? (await backupsOf(source.data)).at(-1);
   if (latest === undefined)
@@ -121,11 +127,6 @@ export async function undelete(prefix: string, flags: UndeleteOptions): Promise<
   const doubt = doubtOf(plan);
   if (doubt !== undefined && yes && !dryRun) throw usageFailure(`${doubt[0]} Nothing was changed.`, doubt[1]);
   if (doubt !== undefined) note(doubt.join(' '));
-  // Nobody reads the plan then, and a total that was entered again would count twice.
-  if (yes && !dryRun && !addAmounts && !addCounters && plan.summed.count > 0)
-    note(
-      `The old amounts are added to new ones in ${counted(plan.summed.count, 'key')}. Subtract any total that you have entered again. --add-counters omits this warning.`,
-    );
   let result = plan;
   if (!dryRun && plan.backup !== null) {
     if (!yes && plan.restored.count > 0) await confirm('An undelete', 'undelete');
@@ -147,10 +148,15 @@ async function noteTrash(prefix: string, options: NodeOptions): Promise<void> {
  * Returns a warning if an earlier delete was larger than the one that is being undone. The user probably wants to undo that
  * one, and a small, unrelated delete has followed it.
  */
-function doubtOf({ backup, restored, earlier }: Undeleted): readonly [what: string, todo: string] | undefined {
+function doubtOf({
+  backup,
+  restored,
+  recounted,
+  earlier,
+}: Undeleted): readonly [what: string, todo: string] | undefined {
   const [largest] = earlier.toSorted((a, b) => b.count - a.count);
-  if (backup === null || largest === undefined || largest.count <= restored.count || restored.count === 0)
-    return undefined;
+  const count = restored.count + recounted.count;
+  if (backup === null || largest === undefined || largest.count <= count || count === 0) return undefined;
   return [
     `An earlier delete, of ${counted(largest.count, 'key')}, is larger than the latest one.`,
     `Choose it with --at ${largest.backup.id.slice(0, 8)}, or the latest one with --at ${backup.id.slice(0, 8)}.`,
@@ -179,12 +185,9 @@ function planLines(plan: Undeleted, latest: KeptBackup, withParts: boolean): str
         ]
       : [`Backup: ${backupText(backup)}`, ...(restored.count === 0 ? ['Nothing to bring back.'] : [])]),
     ...section(`To bring back ${restoredText(plan)}:`, restored),
+    ...section(`To add old amounts to new ones in ${counted(summed.count, 'key')}:`, summed),
     ...section(
-      `To add old amounts to new ones in ${counted(summed.count, 'key')}; an amount that you have entered again counts twice:`,
-      summed,
-    ),
-    ...section(
-      `To leave the new amount in ${counted(recounted.count, 'stock')} that you have created again; --add-amounts adds the old one:`,
+      `To leave the new amount in ${counted(recounted.count, 'key')} whose counter or stock has begun again; --add-amounts adds the old one, with --parts once the rest of the key is back:`,
       recounted,
     ),
     ...section(

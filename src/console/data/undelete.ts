@@ -66,7 +66,7 @@ export function UndeleteDialog({ prefix, onClose }: { readonly prefix: string; r
       (addAmounts || Boolean(plan?.recounted.count)) &&
       html`<label class="row">
         <input type="checkbox" checked=${addAmounts} disabled=${isRunning} onChange=${() => setAddAmounts(!addAmounts)} />
-        Add old amounts to stocks that were created again
+        Add old amounts to counters and stocks that have begun again
       </label>`
     }
     <${ErrorNotice} error=${outcome instanceof Error ? outcome : error} />
@@ -99,7 +99,7 @@ function Plan({ plan }: { readonly plan: Undeleted }): VNode {
     ${restored.count === 0 && html`<p>Nothing to bring back.</p>`}
     <${Keys} title="Keys to bring back" of=${restored} />
     <${Keys} title="Keys whose old amounts are added to those entered since" of=${summed} />
-    <${Keys} title="Stocks that were created again, and keep their new amounts" of=${recounted} />
+    <${Keys} title="Counters and stocks that have begun again, and keep their new amounts" of=${recounted} />
     ${expiring && html`<${Keys} title="Keys whose old data ends at their new deadline" of=${expiring} />`}
     <${Keys} title="Keys that exist and stay without their removed parts" of=${kept} />
     <${Keys} title="Files whose contents the backup lacks" of=${withoutContents} />

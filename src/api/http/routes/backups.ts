@@ -110,7 +110,8 @@ export const HISTORY_ROUTES: readonly Route[] = [
       prefix: TEXT,
       'backup?': { ...ID, description: 'Default: the one before the latest delete under the prefix.' },
       'parts?': { ...BOOLEAN, description: 'Also bring back what is missing inside keys that exist.' },
-      'addAmounts?': { ...BOOLEAN, description: 'Add the old amount to a stock that was created again.' },
+      'addAmounts?': { ...BOOLEAN, description: 'Add the old amount to a counter or stock that has begun again.' },
+      'addCounters?': { ...BOOLEAN, description: 'Do so only for counters.' },
       'dryRun?': { ...BOOLEAN, description: 'Change nothing, and answer what would be done.' },
     }),
     answer: json(
@@ -119,7 +120,10 @@ export const HISTORY_ROUTES: readonly Route[] = [
         restored: KEYS,
         files: COUNT,
         summed: { ...KEYS, description: 'Keys whose old amounts are added to amounts entered after the delete.' },
-        recounted: { ...KEYS, description: 'Keys with a stock that was created again, and keeps its new amount.' },
+        recounted: {
+          ...KEYS,
+          description: 'Keys with a counter or stock that has begun again, and keeps its new amount.',
+        },
         expiring: {
           ...KEYS,
           description: 'Restored keys that got a deadline after the backup. What comes back ends with them.',
@@ -136,6 +140,7 @@ export const HISTORY_ROUTES: readonly Route[] = [
         backup: call.body['backup'] as string | undefined,
         withParts: call.body['parts'] === true,
         addsAmounts: call.body['addAmounts'] === true,
+        addsCounters: call.body['addCounters'] === true,
         isDryRun: call.body['dryRun'] === true,
         signal: call.signal(),
       }),

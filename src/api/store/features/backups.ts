@@ -48,7 +48,7 @@ export function memberBackups(
   const copies = new BackupCopies(schedule, config.dir);
 
   const undelete: ApiBackups['undelete'] = async ({ space, target }, asked) => {
-    const { prefix, withParts = false, addsAmounts = false, isDryRun = false, signal } = asked;
+    const { prefix, withParts = false, addsAmounts = false, addsCounters = false, isDryRun = false, signal } = asked;
     const start = keysPrefix(prefix);
     await schedule.list();
     const choose = (closing: AbortSignal): Promise<Pick<Undeleted, 'backup' | 'earlier'>> =>
@@ -85,6 +85,7 @@ export function memberBackups(
         prefix,
         withParts,
         addsAmounts,
+        addsCounters,
         isDryRun,
         signal,
       }).run();

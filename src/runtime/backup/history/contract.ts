@@ -58,8 +58,10 @@ export interface UndeleteOptions {
   readonly backup?: string | undefined;
   /** Also brings back what is missing inside keys that exist. */
   readonly withParts?: boolean | undefined;
-  /** Adds the old amount to a stock that was created again after the delete. */
+  /** Adds the old amount to a counter or stock that has begun again after the delete. */
   readonly addsAmounts?: boolean | undefined;
+  /** Does so only for counters. */
+  readonly addsCounters?: boolean | undefined;
   readonly isDryRun?: boolean | undefined;
   readonly signal?: AbortSignal | undefined;
 }
@@ -80,7 +82,7 @@ export interface Undeleted {
   readonly files: number;
   /** Those of them with a counter or stock that was added to after the delete. Its old amount is added to the new one. */
   readonly summed: KeyCount;
-  /** The keys with a stock that was created again, and keeps its new amount. */
+  /** The keys with a counter or stock that has begun again, and keeps its new amount. */
   readonly recounted: KeyCount;
   /** The restored keys that got a deadline after the backup. What comes back ends at that deadline too. */
   readonly expiring: KeyCount;

@@ -22,6 +22,7 @@ import { Ledger } from '../../../../crdts/stocks/stock-ledger.ts';
 import { stockRecordAt } from '../../../../crdts/stocks/stock-path.ts';
 import { replaceChunks } from '../../../../crdts/types/chunks.ts';
 import { REFUSED_OFFSET, type Span, spansOf } from '../../../../crdts/types/counter-undo.ts';
+import { counterValue } from '../../../../crdts/types/counter.ts';
 import { registerValue, rivals } from '../../../../crdts/types/register.ts';
 import { turnOff } from '../../../../crdts/types/toggle.ts';
 import { PendingRemovals } from '../../../core/replica/data/pending-removals.ts';
@@ -78,8 +79,25 @@ export function survives(path: Path, before: readonly Entry[], read: Read): bool
   return counted.length === 0 || counted.some(containedIn(additionsIn(now, read)));
 }
 
+/** Whether restoring the record adds its amount to one from after the delete. */
+export const isSummed = (path: Path, backup: RecordReader, live: RecordReader): boolean =>
+  hasBegunAgain(path, backup.entries(path), live) || meetsNewAmount(path, backup, live);
+
+/**
+ * Whether a counter's new amount may be its total, entered again, so that restoring the record would count that twice.
+ * It cannot be if it has the opposite sign, like -3 after 100.
+ */
+export function mayCountTwice(path: Path, backup: RecordReader, live: RecordReader): boolean {
+  if (stockRecordAt(path) !== null) return false;
+  if (meetsNewAmount(path, backup, live)) return true;
+  if (!hasBegunAgain(path, backup.entries(path), live)) return false;
+  // The counter of a Redis integer is only a part of its amount.
+  if (hasInteger(backup.entries(path.slice(0, -1) + TYPE_BYTES.register))) return true;
+  return counterValue(backup.entries(path)) * counterValue(live.entries(path)) > 0n;
+}
+
 /** Whether the counter or stock that `before` belongs to has begun again, so that restoring it adds two amounts. */
-export function hasBegunAgain(path: Path, before: readonly Entry[], live: RecordReader): boolean {
+function hasBegunAgain(path: Path, before: readonly Entry[], live: RecordReader): boolean {
   const stock = stockRecordAt(path);
   if (stock !== null) return new Ledger(live, stock.map).amount > 0n;
   if (typeOf(path) !== 'counter') return false;
@@ -92,7 +110,7 @@ export function hasBegunAgain(path: Path, before: readonly Entry[], live: Record
  * Whether the record is a counter or an integer register, and `live` has the other of the two from a later write. Redis clients
  * read their sum.
  */
-export function meetsNewAmount(path: Path, backup: RecordReader, live: RecordReader): boolean {
+function meetsNewAmount(path: Path, backup: RecordReader, live: RecordReader): boolean {
   const type = typeOf(path);
   if (type !== 'counter' && type !== 'register') return false;
   const [register, counter] = [path.slice(0, -1) + TYPE_BYTES.register, path.slice(0, -1) + TYPE_BYTES.counter];

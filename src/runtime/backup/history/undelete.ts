@@ -37,12 +37,12 @@ import type { KeptBackup, Undeleted } from './contract.ts';
 import { type Delete, deletesIn, isLost, type Search } from './deletes.ts';
 import {
   editsFor,
-  hasBegunAgain,
   isCountedAgain,
   hasData,
   isRetyped,
+  isSummed,
   kindOf,
-  meetsNewAmount,
+  mayCountTwice,
   recordsOf,
   wasDeleted,
 } from './missing.ts';
@@ -153,6 +153,7 @@ export interface UndeleteParts {
   readonly prefix: string;
   readonly withParts: boolean;
   readonly addsAmounts: boolean;
+  readonly addsCounters: boolean;
   readonly isDryRun: boolean;
   readonly signal: AbortSignal;
 }
@@ -246,7 +247,7 @@ export class Undelete {
   }
 
   async #restore(rows: readonly Row[], next: Path | undefined): Promise<void> {
-    const { target, withParts, addsAmounts } = this.#parts;
+    const { target, withParts } = this.#parts;
     if (!this.#parts.isDryRun) this.#removeExpired(rows);
     let live = liveOf(target);
     const edits: Edit[] = [];
@@ -267,7 +268,7 @@ export class Undelete {
       const own = current.state === 'leftover' ? [] : editsFor(path, entries, live, current.state === 'missing');
       if (own.length === 0) continue;
       if (current.state === 'expiring' || (current.state === 'exists' && !withParts)) this.#kept.add(key);
-      else if (!addsAmounts && isCountedAgain(path, live)) this.#recounted.add(key);
+      else if (this.#keepsNewAmount(path, current, live)) this.#recounted.add(key);
       else if (rivals(entries, 0).some((entry) => fileIn(path, entry) !== undefined)) {
         mark(current);
         await this.#write(edits.splice(0));
@@ -275,7 +276,7 @@ export class Undelete {
         live = liveOf(target);
       } else {
         edits.push(...own);
-        if (hasBegunAgain(path, entries, live) || meetsNewAmount(path, this.#source, live)) this.#summed.add(key);
+        if (isSummed(path, this.#source, live)) this.#summed.add(key);
         if (hasDeadline(live, key) && !hasDeadline(this.#source, key)) this.#expiring.add(key);
         this.#restored.add(key);
       }
@@ -283,6 +284,15 @@ export class Undelete {
     if (this.#current !== undefined && next?.startsWith(this.#current.key)) mark(this.#current);
     else finish();
     await this.#write(edits);
+  }
+
+  #keepsNewAmount(path: Path, { key, state }: Current, live: RecordReader): boolean {
+    const { addsAmounts, addsCounters } = this.#parts;
+    if (addsAmounts) return false;
+    if (isCountedAgain(path, live)) return true;
+    if (addsCounters || !mayCountTwice(path, this.#source, live)) return false;
+    // Nobody enters a total into a row that is still deleted. Such additions come from devices that missed the delete.
+    return state !== 'missing' || kindOf(key, (each) => this.#source.entries(each)) !== 'row';
   }
 
   #examine(path: Path, live: RecordReader): Current {

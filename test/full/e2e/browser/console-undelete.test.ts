@@ -30,7 +30,7 @@ describe.skipIf(!hasChromium)('undelete in the console', { timeout: 60_000 }, ()
     await node.stock('p/cup').add(2);
     const page = await browser.open(node, { hash: '#/data?prefix=p%2F' });
     await page.getByRole('button', { name: 'Undelete' }).click();
-    await page.getByRole('list', { name: 'Stocks that were created again' }).getByText('p/cup').waitFor();
+    await page.getByRole('list', { name: 'stocks that have begun again' }).getByText('p/cup').waitFor();
     expect(await page.getByRole('button', { name: 'Bring back' }).isDisabled()).toBe(true);
     await page.getByLabel('Add old amounts').check();
     await page.getByRole('button', { name: 'Bring back' }).click();

@@ -58,7 +58,7 @@ test('an operator reads the past and undoes a delete', { timeout: 120_000 }, asy
   expect(doubtful).toMatchObject({ code: 2, err: expect.stringContaining(`Choose it with --at ${good}`) });
   expect((await hearsay('undelete', 'q/', '--yes', '--at', good)).out).toContain('Brought back 3 keys.');
 
-  // A total that was entered again must not double unseen.
+  // A total that was entered again must not double.
   for (const key of ['r/a', 'r/b']) await again.counter(key).add(5);
   await take();
   for (const key of ['r/a', 'r/b']) await again.counter(key).reset();
@@ -66,8 +66,10 @@ test('an operator reads the past and undoes a delete', { timeout: 120_000 }, asy
   await again.counter('r/a').reset();
   expect(await hearsay('undelete', 'r/', '--yes')).toMatchObject({
     code: 0,
-    err: expect.stringContaining('Subtract any total'),
+    out: expect.stringMatching(/To leave the new amount in 1 key.*\n  r\/b/),
   });
+  expect([await again.counter('r/a').get(), await again.counter('r/b').get()]).toEqual([5, 5]);
+  await hearsay('undelete', 'r/', '--yes', '--add-counters');
   expect([await again.counter('r/a').get(), await again.counter('r/b').get()]).toEqual([5, 10]);
   expect((await hearsay('status')).out).toMatch(/backups +the last good one is .* old; \d kept/);
   expect((await hearsay('doctor')).out).toMatch(/backups .*the last good one is/);

@@ -112,6 +112,24 @@ describe.each([undefined, 'shop'])('in the space %s', (space) => {
     expect(data.map('products/edited').field('name').register().get()).toBe('edited');
   });
 
+  test('a total that was entered again is not doubled, and gets its old amount only on request', async () => {
+    const { data, take, undelete } = await shop();
+    const counters = [data.counter('p/plain'), data.map('p/map').field('n').counter()];
+    for (const each of counters) await each.add(100);
+    await data.map('p/map').set('name', 'Tea');
+    await take();
+    await deleteAll(data, 'p/');
+    for (const each of counters) await each.add(100);
+    expect(await undelete('p/')).toMatchObject({
+      restored: { keys: ['p/map'] },
+      summed: { count: 0 },
+      recounted: { keys: ['p/map', 'p/plain'] },
+    });
+    expect(counters.map((each) => each.get())).toEqual([100, 100]);
+    for (const _ of [1, 2]) await undelete('p/', { addAmounts: true, parts: true });
+    expect(counters.map((each) => each.get())).toEqual([200, 200]);
+  });
+
   test('the stock of a row reopens with what was left, and one that was added to since is named', async () => {
     const { data, remote, take, undelete } = await shop();
     const rows = collection(data, defineCollection('products', { name: '', left: stock() }));
@@ -208,7 +226,7 @@ describe.each([undefined, 'shop'])('in the space %s', (space) => {
   });
 });
 
-test('a register and a counter that Redis clients would add up are named, unless they belonged together', async () => {
+test('a register and a counter that Redis clients would add up are added only on request, unless they belonged together', async () => {
   const store = await openMember(backedUp());
   const { take, undelete } = operatorOf(store);
   const field = store.map('field').field('n');
@@ -221,10 +239,16 @@ test('a register and a counter that Redis clients would add up are named, unless
   for (const key of ['counter', 'lowered']) await store.register(key).set('100');
   await store.batch(() => [store.register('text').set('tea'), store.counter('register').add(1)]);
   await field.register().set(50);
-  expect((await undelete('', { dryRun: true })).summed.keys).toEqual(['field']);
+  const doubtful = { keys: ['counter', 'field', 'lowered', 'register'] };
+  expect((await undelete('', { dryRun: true })).recounted.keys).toEqual(['field']);
   expect(await undelete('', { parts: true })).toMatchObject({
-    restored: { count: 7 },
-    summed: { keys: ['counter', 'field', 'lowered', 'register'] },
+    restored: { keys: ['both', 'reset', 'text'] },
+    summed: { count: 0 },
+    recounted: doubtful,
+  });
+  expect(await undelete('', { parts: true, addCounters: true })).toMatchObject({
+    restored: doubtful,
+    summed: doubtful,
   });
 });
 
@@ -267,7 +291,7 @@ test('a reset that was concurrent with a refused one is undone', async () => {
   isRefusing = false;
   proxy.mend();
   await until(() => views.get() === 5);
-  expect(await undelete('views')).toMatchObject({ summed: { keys: ['views'] } });
+  expect(await undelete('views', { addCounters: true })).toMatchObject({ summed: { keys: ['views'] } });
   expect(views.get()).toBe(15);
 });
 
