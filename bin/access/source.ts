@@ -108,12 +108,10 @@ export async function hasKeys(data: RemoteSpace): Promise<boolean> {
   return json.items.length > 0;
 }
 
-/** A mistyped name is a valid name of an empty space. Returns true if it has warned. */
-export async function warnOfEmptySpace({ data }: Source, { space }: SourceOptions): Promise<boolean> {
+/** A mistyped name is a valid name of an empty space. */
+export async function warnOfEmptySpace({ data }: Source, { space }: SourceOptions): Promise<void> {
   // The caller's rights may not allow the request.
-  if (!space || (await hasKeys(data).catch(() => true))) return false;
-  note(NO_KEYS);
-  return true;
+  if (space && !(await hasKeys(data).catch(() => true))) note(NO_KEYS);
 }
 
 export const dataOf = (client: Client, space: string | undefined): RemoteSpace =>

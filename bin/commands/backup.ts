@@ -3,16 +3,17 @@ import { createWriteStream } from 'node:fs';
 import { realpath } from 'node:fs/promises';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
-import { backupInfo, backupSince } from '../../src/index.ts';
+import { backupSince } from '../../src/index.ts';
+import { isEmptyBackup, lacksDataOf } from '../../src/runtime/backup/coverage.ts';
 import type { Client } from '../../src/api/client/index.ts';
 import { tableText } from '../formats/agreement-text.ts';
 import { jsonText } from '../output/controls.ts';
-import { EXIT, Failure, failureOf, usageFailure } from '../output/failure.ts';
+import { EXIT, Failure, usageFailure } from '../output/failure.ts';
 import { bytesText, exactCountText } from '../formats/format.ts';
 import { note, printJson } from '../output/output.ts';
 import { Progress } from '../output/progress.ts';
-import { keepEarlier, replaceFile, sizeOf, targetOf } from '../output/output-file.ts';
-import { hasKeys, noteLeafSpaces, sourceOf, type NodeOptions, warnOfEmptySpace } from '../access/source.ts';
+import { type Earlier, privateStdout, replaceFile, sizeOf, targetOf } from '../output/output-file.ts';
+import { noteLeafSpaces, sourceOf, type NodeOptions, warnOfEmptySpace } from '../access/source.ts';
 import { checkCompleteness } from '../access/freshness.ts';
 
 export interface BackupOptions extends NodeOptions {
@@ -37,10 +38,7 @@ export async function backup(
   await using source = await sourceOf(options);
   await checkCompleteness(source, options);
   await noteLeafSpaces(source, options);
-  const isEmpty = await warnOfEmptySpace(source, options);
-  const isGuarded = !allowEmpty && file !== '-' && (await sizeOf(target)) > 0;
-  if (isGuarded && isEmpty) await keepOtherSpace(target, options.space);
-  if (isGuarded && !options.space && !(await hasData(source.client))) await keepOtherNode(target, source.client);
+  await warnOfEmptySpace(source, options);
   if (!cluster && !options.space && !json) await reportMissingSlots(source.client);
   const chunks = await source.data.backup({ ...body, cluster });
   let bytes = 0;
@@ -51,11 +49,12 @@ export async function backup(
       progress.show(bytes);
     }),
   );
-  if (file === '-') return await pipeline(stream, process.stdout, { end: false });
+  if (file === '-') return await pipeline(stream, privateStdout(), { end: false });
   await replaceFile(target, async (part) => {
     await pipeline(stream, createWriteStream(part));
     // Check that the file starts and ends as a backup does before it replaces an older one.
     await backupSince(part);
+    return earlierBackup(target, part, allowEmpty);
   });
   progress.end();
   if (json) return await printJson({ file, bytes, since: since ?? null });
@@ -67,33 +66,15 @@ export async function backup(
   note(`It has this node's view of agreement (${tableText(agreement)}), but no voting state.`);
 }
 
-/**
- * Keeps a copy of the file that the backup of an empty space will replace. It keeps none if the file is a backup of the
- * same space, which proves that the name is not mistyped.
- */
-async function keepOtherSpace(target: string, space: string | undefined): Promise<void> {
-  const earlier = await backupInfo(target).catch(() => undefined);
-  if (earlier?.spaces?.name !== space) await keepEarlier(target, 'There is nothing to back up');
-}
-
-/** Whether the node has a key, or is a member that knows a named space. True in doubt, as when a record is corrupt. */
-async function hasData(client: Client): Promise<boolean> {
-  try {
-    if (await hasKeys(client)) return true;
-    return (await client.status()).role === 'member' && (await client.spaces.list({ limit: 1 })).names.length > 0;
-  } catch (error) {
-    return failureOf(error).code !== 'SpacesOff';
-  }
-}
-
-/**
- * Keeps a copy of the file that the backup of an empty node will replace. It keeps none if the file is a backup of the
- * same node, which proves that this is neither the wrong node, nor one that has lost its directory.
- */
-async function keepOtherNode(target: string, client: Client): Promise<void> {
-  const earlier = await backupInfo(target).catch(() => undefined);
-  if (earlier?.of.node === (await client.status()).node && earlier.spaces?.name === undefined) return;
-  await keepEarlier(target, 'The node has no keys', 'Check --url or --dir.');
+/** A file that cannot be read as a backup is kept too, because nothing shows that it can go. */
+async function earlierBackup(file: string, part: string, allowEmpty = false): Promise<Earlier | undefined> {
+  const covers = async (later: string, earlier: string): Promise<boolean> =>
+    !(await lacksDataOf(later, earlier).catch(() => true));
+  if ((await sizeOf(file)) === 0 || (await covers(part, file))) return undefined;
+  const isEmpty = await isEmptyBackup(part);
+  if (isEmpty && allowEmpty) return undefined;
+  const reason = isEmpty ? 'There is nothing to back up' : 'The backup lacks data of the file that it replaces';
+  return { reason, isEmpty, supersedes: (kept) => covers(file, kept) };
 }
 
 async function reportMissingSlots(client: Client): Promise<void> {

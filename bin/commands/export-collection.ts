@@ -15,7 +15,8 @@ import { asciiJson } from '../output/controls.ts';
 import { usageFailure } from '../output/failure.ts';
 import { listOf, quoted } from '../import/table.ts';
 import { isTerminal, note, printJson } from '../output/output.ts';
-import { keepEarlier, replaceFile, sizeOf, targetOf } from '../output/output-file.ts';
+import { earlierExport } from '../output/earlier-export.ts';
+import { privateStdout, replaceFile, targetOf } from '../output/output-file.ts';
 import { isRecoded } from '../system/platform.ts';
 import { Progress } from '../output/progress.ts';
 import { sourceOf } from '../access/source.ts';
@@ -41,12 +42,12 @@ export async function exportCollection(name: string, prefix: string, options: Ex
   const chunks = await source.data.bytes('GET', '/v1/export', { query: { collection: name } });
   const frame: Frame = { columns: [], counts: { end: 0, orphans: 0, hidden: 0 } };
   const text = fileText(chunks, format, frame, target === undefined);
-  if (target === undefined) await pipeline(text, process.stdout, { end: false });
+  if (target === undefined) await pipeline(text, privateStdout(), { end: false });
   else
     await replaceFile(target, async (part) => {
       await pipeline(text, createWriteStream(part));
-      if (frame.counts.end === 0 && !allowEmpty && (await sizeOf(target)) > (await sizeOf(part)))
-        await keepEarlier(target, `The app shows no rows of ${quoted(name)}`);
+      const whyEmpty = frame.counts.end === 0 ? `The app shows no rows of ${quoted(name)}` : undefined;
+      return earlierExport(target, part, { whyEmpty, allowEmpty });
     });
   report(frame);
   const { end: rows, orphans, hidden, trashed, invalid } = frame.counts;

@@ -1,9 +1,8 @@
 /** `hearsay export`: prints the stored values as JSON Lines or CSV, and reports those that are corrupt. */
 import { createWriteStream } from 'node:fs';
-import { readFile, writeFile } from 'node:fs/promises';
+import { writeFile } from 'node:fs/promises';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
-import { csvLine, KEY_HEADER } from '../../src/api/text/cells.ts';
 import { Sheet, type SheetItem } from '../../src/api/text/sheet.ts';
 import { asciiJson, harmlessJson, jsonText } from '../output/controls.ts';
 import { EXIT, Failure, usageFailure } from '../output/failure.ts';
@@ -12,7 +11,8 @@ import { count, quoted } from '../import/table.ts';
 import { isTerminal, note, printJson } from '../output/output.ts';
 import { isRecoded } from '../system/platform.ts';
 import { Progress } from '../output/progress.ts';
-import { keepEarlier, replaceFile, sizeOf, targetOf } from '../output/output-file.ts';
+import { earlierExport } from '../output/earlier-export.ts';
+import { privateStdout, replaceFile, targetOf } from '../output/output-file.ts';
 import { noteLeafSpaces, sourceOf, type NodeOptions, warnOfEmptySpace } from '../access/source.ts';
 import { counted } from '../formats/spaces-text.ts';
 import { textLines } from '../input/text.ts';
@@ -61,11 +61,11 @@ export async function exportValues(
       }
     })(),
   );
-  if (target === undefined) await pipeline(seen, process.stdout, { end: false });
+  if (target === undefined) await pipeline(seen, privateStdout(), { end: false });
   else
     await replaceFile(target, async (part) => {
       await pipeline(seen, createWriteStream(part));
-      if (lines === 1 && !allowEmpty) await keepIfFilled(target, prefix);
+      return earlierExport(target, part, { whyEmpty: lines === 1 ? whyEmpty(prefix) : undefined, allowEmpty });
     });
   progress.end();
   const end = endOf(tail);
@@ -111,9 +111,12 @@ async function exportCsv(
   progress.end();
   const { text, rowCount } = sheet.finish();
   const end = endOf(`${last}\n`);
-  if (target !== undefined && itemCount === 0 && !allowEmpty) await keepIfFilled(target, prefix);
-  if (target === undefined) await pipeline(Readable.from([text]), process.stdout, { end: false });
-  else await replaceFile(target, (part) => writeFile(part, text));
+  if (target === undefined) await pipeline(Readable.from([text]), privateStdout(), { end: false });
+  else
+    await replaceFile(target, async (part) => {
+      await writeFile(part, text);
+      return earlierExport(target, part, { whyEmpty: itemCount === 0 ? whyEmpty(prefix) : undefined, allowEmpty });
+    });
   if (sheet.leftOutCount > 0)
     note(
       `CSV cannot hold nested maps, lists or documents. Items left out: ${count(sheet.leftOutCount)}, the first under ${quoted(sheet.firstLeftOut)}.`,
@@ -129,15 +132,8 @@ async function exportCsv(
   else note(`${out}: ${exactCountText(rowCount)} ${rowCount === 1 ? 'row' : 'rows'}`);
 }
 
-const isEmptyExport = (text: string): boolean =>
-  /^\{"export".*\n\{"end".*\n$/.test(text) || text === `\ufeff${csvLine([KEY_HEADER])}`;
-
-/** For an export without items. Keeps a copy of the file, unless it is absent or has no items either. */
-async function keepIfFilled(target: string, prefix: string): Promise<void> {
-  const bytes = await sizeOf(target);
-  if (bytes === 0 || (bytes < LAST_LINE_CHARS && isEmptyExport(await readFile(target, 'utf8')))) return;
-  await keepEarlier(target, prefix === '' ? 'There is nothing to export' : `No key starts with ${quoted(prefix)}`);
-}
+const whyEmpty = (prefix: string): string =>
+  prefix === '' ? 'There is nothing to export' : `No key starts with ${quoted(prefix)}`;
 
 function noteNoKeys(prefix: string): void {
   if (prefix !== '') note(`No key starts with ${quoted(prefix)}.`);

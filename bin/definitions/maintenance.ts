@@ -63,9 +63,11 @@ A backup has the default space and the node's own copies of spaces. --cluster
 reads all spaces from a quorum of their holders, and --space NAME backs up only
 one.
 
-It replaces an existing file only once the new one is complete. It refuses to
+It replaces an existing file only once the new one is complete. If that file has
+data which this node has never seen, it is kept as FILE.earlier. It refuses to
 overwrite the --since file, a device or a pipe. "hearsay backup -" writes to
-standard output.`,
+standard output. If the node knows of writes that it lacks, it writes the file,
+and the exit code is 1.`,
     )
     .addHelpText(
       'after',
@@ -96,8 +98,8 @@ standard output.`,
     .argument('<prefix>', 'bring back the keys with this prefix; "" for all keys')
     .addOption(atOption('use'))
     .option('--parts', 'also bring back fields, elements, items and reset counts of keys that exist')
-    .option('--add-amounts', 'add the old amount to a stock that was created again')
-    .option('--add-counters', 'do not warn when --yes adds the old amount to a counter that has begun again')
+    .option('--add-amounts', 'add the old amount to a counter or stock that has begun again')
+    .option('--add-counters', 'add the old amount only to such counters')
     .option('--dry-run', 'only show what would be done')
     .option('-y, --yes', 'do not ask for confirmation')
     .addHelpText(
@@ -137,7 +139,10 @@ See docs/lan/BACKUP.md.`,
       `
 Corrupt records are left out and listed at the end. The exit code is then 1.
 "hearsay ls" also exits with 1 if it finds any. An import overwrites corrupt
-records, except counters.`,
+records, except counters.
+
+The exit code is also 1 if the node knows of writes that it lacks. If the export
+lacks most keys of the --out file, that file is kept as FILE.earlier.`,
     )
     .addHelpText(
       'after',

@@ -1,23 +1,48 @@
-/** Writes a command's output file, so that a failure never leaves a partial file in place of an older one. */
-import { constants, copyFile, open, realpath, rename, rm, stat } from 'node:fs/promises';
-import { dirname } from 'node:path';
+/**
+ * Writes a command's output file. A failure never leaves a partial file in place of an older one, and no other account
+ * can read the file at any time.
+ */
+import { fchmodSync, fstatSync } from 'node:fs';
+import { open, realpath, rename, rm, stat, writeFile } from 'node:fs/promises';
+import { basename, dirname } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { shortageAt } from '../../src/platform/storage/disk-space.ts';
+import { closeToOthers, OWNER_ONLY } from '../../src/platform/storage/lmdb/owner.ts';
 import { EXIT, Failure } from './failure.ts';
 import { note } from './output.ts';
 import { syncDirectory } from '../system/sync-directory.ts';
 
-/** Writes a file under a temporary name, and renames it once it is complete and synced to disk. */
-export async function replaceFile(file: string, write: (part: string) => Promise<void>): Promise<void> {
+/** A file that has data which its replacement lacks. */
+export interface Earlier {
+  /** The start of a sentence. */
+  readonly reason: string;
+  /** Whether the replacement has no data at all. */
+  readonly isEmpty: boolean;
+  /** Whether it may replace a file that an earlier run has kept. */
+  readonly supersedes: (kept: string) => Promise<boolean>;
+}
+
+/** Beyond this, the command fails. Nobody is looking at the kept files then, and they would fill the disk. */
+const KEPT_MAX = 100;
+
+/**
+ * Writes a file under a temporary name, and renames it once it is complete and synced to disk. `write` gets an empty
+ * file. If it returns an `Earlier`, the old file is kept under another name.
+ */
+export async function replaceFile(file: string, write: (part: string) => Promise<Earlier | void>): Promise<void> {
   const part = `${file}.part`;
   try {
-    await write(part);
+    // Another account may have a leftover open.
+    await rm(part, { force: true });
+    await writeFile(part, '', { flag: 'wx', mode: OWNER_ONLY });
+    const earlier = await write(part);
     const handle = await open(part, 'r+');
     try {
       await handle.sync();
     } finally {
       await handle.close();
     }
+    if (earlier) await keepEarlier(file, earlier);
     await renameWhenFree(part, file);
     syncDirectory(dirname(file));
   } catch (error) {
@@ -56,17 +81,35 @@ export async function targetOf(file: string, toPrint: string): Promise<string> {
 /** Returns 0 if there is no such file. */
 export const sizeOf = async (file: string): Promise<number> => (await stat(file).catch(() => null))?.size ?? 0;
 
-/**
- * Keeps a copy of a file that an empty result is about to replace, and warns. Such a result may be right, but more often
- * comes from a mistyped name than from deleted data. The copy replaces no larger one, because the file may itself be the
- * empty result of an earlier run.
- */
-export async function keepEarlier(file: string, reason: string, advice = 'Check for a mistyped name.'): Promise<void> {
-  const bytes = await sizeOf(file);
-  let kept = `${file}.before-empty`;
-  for (let number = 2; (await sizeOf(kept)) > bytes; number++) kept = `${file}.before-empty-${number}`;
-  await replaceFile(kept, (part) => copyFile(file, part, constants.COPYFILE_FICLONE));
-  note(`${reason}, so the earlier ${file} is kept as ${kept}.`, `${advice} --allow-empty keeps no such copy.`);
+async function keepEarlier(file: string, { reason, isEmpty, supersedes }: Earlier): Promise<void> {
+  const first = `${file}.${isEmpty ? 'before-empty' : 'earlier'}`;
+  let kept = first;
+  for (let number = 2; (await sizeOf(kept)) > 0 && !(await supersedes(kept)); number++) {
+    if (number > KEPT_MAX)
+      throw new Failure(EXIT.failed, 'OutputFailed', `${reason}, and ${KEPT_MAX} earlier files are kept already.`, {
+        hint: `Move ${first}* away, or choose another file name.`,
+      });
+    kept = `${first}-${number}`;
+  }
+  await renameWhenFree(file, kept);
+  await closeToOthers(dirname(kept), [basename(kept)]);
+  note(
+    `${reason}, so the earlier ${file} is kept as ${kept}.`,
+    isEmpty
+      ? 'Check for a mistyped name, --url or --dir. --allow-empty keeps no such copy.'
+      : 'Check that this is the right node, and that it has not lost data. If so, remove that file.',
+  );
+}
+
+/** Returns standard output for a backup or an export. If the shell has just created a file for it, closes that to other accounts. */
+export function privateStdout(): NodeJS.WriteStream {
+  try {
+    const found = fstatSync(process.stdout.fd);
+    if (found.isFile() && found.size === 0) fchmodSync(process.stdout.fd, found.mode & 0o700);
+  } catch {
+    // The file is another user's, or its disk has no modes.
+  }
+  return process.stdout;
 }
 
 function systemFailure(file: string, error: unknown): unknown {

@@ -9,7 +9,6 @@
  */
 import { readdir, stat } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
-import { SYSTEM } from '../../../crdts/encoding/path.ts';
 import { Engine } from '../../../crdts/engine/engine.ts';
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import { MemoryStore } from '../../../crdts/ordered/memory.ts';
@@ -18,7 +17,8 @@ import type { MemberEntry } from '../../core/cluster/membership.ts';
 import { NODES, recordOf, REMOVALS } from '../../core/cluster/node-record.ts';
 import { NodeTable } from '../../core/cluster/node-table.ts';
 import { isTokenKeyRecord, type RecordedKeys, recordedKeys } from '../../core/cluster/token-keys.ts';
-import { type BackupHeader, type BackupPiece, readBackup, SCHEDULED_NAME } from './format.ts';
+import { isData } from './coverage.ts';
+import { type BackupHeader, readBackup, SCHEDULED_NAME } from './format.ts';
 import { chunksOf, headerIn, unreadable } from './reading.ts';
 
 export interface Chain {
@@ -238,7 +238,7 @@ class Verifier {
       for await (const piece of readBackup(chunks, path)) {
         signal?.throwIfAborted();
         isInSpaces ||= piece.type === 'end';
-        if (hasData(piece)) this.#withData.add(path);
+        if (piece.type === 'space' || isData(piece)) this.#withData.add(path);
         if (piece.type === 'records' && !isInSpaces) kept.push(...piece.records.filter(isOfMembersOrKeys));
       }
       return kept;
@@ -248,11 +248,6 @@ class Verifier {
     }
   }
 }
-
-const hasData = (piece: BackupPiece): boolean =>
-  piece.type === 'space' ||
-  (piece.type === 'header' && piece.header.agreement !== undefined) ||
-  (piece.type === 'records' && piece.records.some(({ path }) => path[0] !== SYSTEM));
 
 const knows = (a: Chain, b: Chain): boolean => a.members.some(({ node }) => node === b.header.node);
 

@@ -167,6 +167,18 @@ async function newestChainIn({ files, keepId, signal }: RestoreOptions): Promise
     const text = `${chain.at(-1)} is the newest backup, but ${other.files.at(-1)} lists its member as removed. Pass only the files of one of them.`;
     throw invalid('files', text);
   }
+  // A server that has started on an empty disk takes the newest backups, and does not know the member that it was.
+  const { members: known, header } = chains[0];
+  const lost = chains.find(
+    (each) =>
+      each.hasData &&
+      !known.some((member) => member.node === each.header.node) &&
+      !header.clock.contains(each.header.clock),
+  );
+  if (lost !== undefined) {
+    const text = `${chain.at(-1)} is the newest backup, but its member never had the data of ${lost.files.at(-1)}. Pass only the files of one of them, such as hearsay-${lost.header.node.slice(0, 8)}-*.`;
+    throw invalid('files', text);
+  }
   if (damaged[0] === undefined) return chain;
   const range = chain.length === 1 ? chain[0] : `the files from ${chain[0]} to ${chain.at(-1)}`;
   const text = `${damaged[0].reason} To restore the newest good state, of ${new Date(chains[0].header.createdMs).toISOString()}, pass ${range}.`;
