@@ -3,7 +3,7 @@
     npx hearsay start
     python3 examples/python/orders.py
 
-HEARSAY_URL names another node. From another machine, also set HEARSAY_TOKEN.
+HEARSAY_URL names another node. If it has a cluster key, also set HEARSAY_TOKEN.
 """
 import json
 import os

@@ -3,8 +3,6 @@
  *
  *     the node has no key ─▶ it listens only on loopback, and every client may do everything
  *     the node has a key  ─▶ the password is a token. The user name is a space, or `default`.
- *
- * Unlike over HTTP, a client on this machine needs a token too. Nothing tells it from a load balancer that forwards the whole LAN.
  */
 import { HearsayError, hasCode } from '../../../crdts/errors/error.ts';
 import { SYSTEM } from '../../../crdts/encoding/path.ts';
