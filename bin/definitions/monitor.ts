@@ -9,10 +9,16 @@ import { type Command, Option } from 'commander';
 import { parseCount, parseInterval } from '../input/arguments.ts';
 import type { ListOptions } from '../commands/data.ts';
 import type { HealthOptions } from '../commands/health.ts';
+import type { NodeOptions } from '../access/source.ts';
 import type { StatusOptions } from '../commands/status.ts';
 import type { TopOptions } from '../commands/top.ts';
 import type { WatchOptions } from '../commands/watch.ts';
 import { atOption, examples, listingCommand, nodeCommand, readOnlyCommand, withPages, withSpace } from './common.ts';
+
+const CONSOLE = `
+Run it on the node's machine, as the node's user or as root. The link gives all
+rights at this node until it stops, so keep it secret. Elsewhere, the link has
+no token, and the console asks for one.`;
 
 export function defineMonitor(program: Command): void {
   readOnlyCommand(program, 'status', 'Show the state of the node, its peers and their replication lag.')
@@ -25,6 +31,11 @@ export function defineMonitor(program: Command): void {
     .addHelpText('after', '\nOn loopback, it tries both http and https, and accepts any certificate.')
     .addHelpText('after', examples('hearsay health', 'hearsay health --ready'))
     .action(async (options: HealthOptions) => (await import('../commands/health.ts')).health(options));
+
+  nodeCommand(program, 'console', 'Print a link to the web console that signs you in.')
+    .addHelpText('after', CONSOLE)
+    .addHelpText('after', examples('hearsay console', 'sudo hearsay console --url 7718'))
+    .action(async (options: NodeOptions) => (await import('../commands/console.ts')).printConsoleLink(options));
 
   nodeCommand(program, 'top', 'Show a live view of the node and its cluster: rates, members and problems.')
     .addOption(

@@ -140,7 +140,11 @@ class LocalStore implements StoreBackend {
       status: () => ({
         ...(this.#signIn && { signIn: this.#signIn.status }),
         ...(this.#update?.required && { updateRequired: this.#update.required }),
-        listening: this.served && { host: this.served.host, port: this.served.port },
+        listening: this.served && {
+          host: this.served.host,
+          port: this.served.port,
+          ...(this.served.consolePort !== undefined && { consolePort: this.served.consolePort }),
+        },
         peers: this.#network.status(),
         refused: this.served?.sync.refused ?? {},
       }),

@@ -24,7 +24,8 @@ export interface StoreStatus extends Omit<ReplicaStatus, 'sync' | 'stock'>, Spac
   /** Why writes cannot be stored, or null. Unless `isRetrying` is set, the store has failed. */
   readonly failure: StoreFailure | null;
   readonly storage: { readonly kind: string; readonly dir: string | null; readonly pendingBytes: number };
-  readonly listening: { readonly host: string; readonly port: number } | null;
+  /** `consolePort` is absent if the console is off. */
+  readonly listening: { readonly host: string; readonly port: number; readonly consolePort?: number } | null;
   /** See `Store.isReady`. */
   readonly isReady: boolean;
   /** The nodes that this node connects to, and the state of discovery. */

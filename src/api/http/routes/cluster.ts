@@ -156,7 +156,7 @@ const STATUS: Schema = object(
     state: oneOf('open', 'failed', 'closing', 'closed', 'read-only'),
     failure: orNull(object({ code: TEXT, message: TEXT, 'isRetrying?': BOOLEAN, 'space?': TEXT })),
     storage: object({ kind: TEXT, dir: orNull(TEXT), pendingBytes: COUNT }),
-    listening: orNull(object({ host: TEXT, port: COUNT })),
+    listening: orNull(object({ host: TEXT, port: COUNT, 'consolePort?': COUNT })),
     isReady: BOOLEAN,
     'leaf?': object(
       {

@@ -7,7 +7,7 @@ import { expect, test } from 'vitest';
 import { Client } from '../../../../src/api/client/index.ts';
 import { asOwner, generateKey, type OpenOptions, type Store } from '../../../../src/index.ts';
 import { strangerFetch } from '../../../support/api/owner.ts';
-import { run } from '../../../support/processes/cli-process.ts';
+import { run, Running } from '../../../support/processes/cli-process.ts';
 import { afterEachTidy, later, openStore, temporaryDir } from '../../../support/stores.ts';
 
 afterEachTidy();
@@ -58,6 +58,25 @@ test("the owner's token is private, and works only at its node until that stops"
   // The client goes on after the restart, even if the file was deleted.
   rmSync(join(dir, 'owner.token'));
   expect(await client.rights()).toMatchObject({ mode: 'admin' });
+});
+
+test('hearsay console prints a link that signs in at the port of the console', async () => {
+  const dir = temporaryDir();
+  const store = await openMember({ dir, listen: { port: 0, console: { port: 0 } } });
+  const { out } = await run(['console', '--url', String(store.port)]);
+  expect(out).toBe(`http://127.0.0.1:${store.consolePort}/ui/#token=${tokenIn(dir)}\n`);
+});
+
+test.for([true, false])('start shows the token only on a terminal: %s', async (isOnTerminal, { skip }) => {
+  skip(isOnTerminal && process.platform !== 'linux');
+  const dir = temporaryDir();
+  const node = new Running(['start', '--new', '--dir', dir, '--port', '0'], { isOnTerminal });
+  later(() => node.stop());
+  let line = await node.line();
+  while (line !== undefined && !/^ +ready/.test(line)) line = await node.line();
+  const { out, err } = await node.stop();
+  expect((out + err).includes(tokenIn(dir))).toBe(isOnTerminal);
+  expect(out).toContain(isOnTerminal ? '/ui/#token=' : 'console --url');
 });
 
 test("a program that relays the node's answers never gets the token", async () => {
