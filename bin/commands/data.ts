@@ -6,6 +6,7 @@ import { apart, documentText, summary } from '../formats/documents.ts';
 import { EXIT, Failure, usageFailure } from '../output/failure.ts';
 import { bytesText, secondsText, shellQuote } from '../formats/format.ts';
 import { isOmitted, trashSign, withoutOmitted } from '../formats/internal-fields.ts';
+import { limitOf } from '../formats/records.ts';
 import { keyLine } from '../input/keys.ts';
 import {
   isTerminal,
@@ -264,8 +265,6 @@ export async function list(prefix: string, options: ListOptions): Promise<void> 
   warnOfWildcards(prefix, 'hearsay ls');
 }
 
-/** The default for `--limit`. */
-const LIMIT_DEFAULT = 100;
 /** The maximum number of items per request. */
 const PAGE_LIMIT_MAX = 1_000;
 
@@ -277,10 +276,10 @@ async function* pagesOf<Item>(
   source: Source,
   path: string,
   query: Query,
-  { after, limit = LIMIT_DEFAULT, all, reverse }: PageOptions,
+  { after, reverse, ...limits }: PageOptions,
   countOf: (items: readonly Item[]) => number,
 ): AsyncGenerator<readonly Item[]> {
-  let left = all ? Number.POSITIVE_INFINITY : limit;
+  let left = limitOf(limits);
   let cursor = after;
   while (left > 0) {
     const { items, next } = await source.ask<{ items: readonly Item[]; next: string | null }>('GET', path, {

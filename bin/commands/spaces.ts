@@ -8,6 +8,7 @@ import { bytesText, namerOf, shellQuote } from '../formats/format.ts';
 import { isTerminal, note, print, printJson, table, visible } from '../output/output.ts';
 import { hasKeys, NO_KEYS, type NodeOptions, sourceOf } from '../access/source.ts';
 import { copiesText, counted } from '../formats/spaces-text.ts';
+import { limitOf } from '../formats/records.ts';
 import { warnOfWildcards } from '../input/wildcards.ts';
 import { statusWithSpaces } from './placement.ts';
 
@@ -65,15 +66,14 @@ export interface ListSpacesOptions extends NodeOptions {
   readonly all?: boolean;
 }
 
-const LIMIT_DEFAULT = 100;
 const PAGE_LIMIT_MAX = 1_000;
 
 export async function list(
   prefix: string,
-  { json, after: first, limit = LIMIT_DEFAULT, all, ...options }: ListSpacesOptions,
+  { json, after: first, limit, all, ...options }: ListSpacesOptions,
 ): Promise<void> {
   await using source = await sourceOf(options);
-  const wanted = all ? Number.POSITIVE_INFINITY : limit;
+  const wanted = limitOf({ limit, all });
   let count = 0;
   let after: string | null | undefined = first;
   while (after !== null && count < wanted) {

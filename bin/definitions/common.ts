@@ -110,7 +110,11 @@ export function placeCommand(
 /** Adds the pagination options. */
 export function withPages(command: Command, what: string): Command {
   return command
-    .option(`-n, --limit <${what}>`, `print at most this many ${what}; default: 100`, parseCount(1, 1_000_000_000))
+    .option(
+      `-n, --limit <${what}>`,
+      `print at most this many ${what}; default: 100 on a terminal, else all`,
+      parseCount(1, 1_000_000_000),
+    )
     .option('--all', `print all ${what}, fetching them page by page`)
     .option('--after <name>', 'start after this entry')
     .option('--reverse', 'list in reverse order');

@@ -64,7 +64,11 @@ connection. It fails with FileChanged if the file was replaced meanwhile.`,
 
   listingCommand(commands, 'ls', 'List files, with their size, type and name.')
     .argument('[prefix]', 'list only the keys that start with this text', '')
-    .option('-n, --limit <files>', 'print at most this many files; default: 100', parseCount(1, 1_000_000_000))
+    .option(
+      '-n, --limit <files>',
+      'print at most this many files; default: 100 on a terminal, else all',
+      parseCount(1, 1_000_000_000),
+    )
     .option('--all', 'print all files, fetching them page by page')
     .option('--after <key>', 'start after this key')
     .addHelpText('after', examples('hearsay files ls', 'hearsay files ls photos/ --space team:7 --all'))

@@ -13,7 +13,11 @@ const COUNT_MAX = 1_000_000_000;
 /** Adds the options for cursor-based pagination. */
 const withCursor = (command: Command, what: string): Command =>
   command
-    .option(`-n, --limit <${what}>`, `print at most this many ${what}; default: 100`, parseCount(1, COUNT_MAX))
+    .option(
+      `-n, --limit <${what}>`,
+      `print at most this many ${what}; default: 100 on a terminal, else all`,
+      parseCount(1, COUNT_MAX),
+    )
     .option('--all', `print all ${what}, fetching them page by page`)
     .option('--after <cursor>', 'continue from the cursor that the previous page printed');
 

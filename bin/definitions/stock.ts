@@ -64,7 +64,11 @@ later lowers the amount, even if it was made before the count.`,
   listingCommand(commands, 'ls', 'List stocks, with their amounts and shares.')
     .argument('[prefix]', 'list only the keys that start with this text', '')
     .option('--problems', 'only stocks with an overdraft, a shortfall, or a share out of reach')
-    .option('-n, --limit <stocks>', 'print at most this many stocks; default: 100', parseCount(1, 1_000_000_000))
+    .option(
+      '-n, --limit <stocks>',
+      'print at most this many stocks; default: 100 on a terminal, else all',
+      parseCount(1, 1_000_000_000),
+    )
     .option('--all', 'print all stocks, fetching them page by page')
     .option('--after <cursor>', 'continue an earlier listing')
     .addHelpText('after', examples('hearsay stock ls', 'hearsay stock ls products/ --problems'))

@@ -59,7 +59,11 @@ export interface PageOptions {
 
 /** The maximum number of items per request. */
 const PAGE_MAX = 1_000;
-const LIMIT_DEFAULT = 100;
+const TERMINAL_LIMIT = 100;
+
+/** How many items a listing prints. A pipe gets all by default, because a script would take a part for the whole. */
+export const limitOf = ({ limit, all }: PageOptions): number =>
+  all ? Number.POSITIVE_INFINITY : (limit ?? (isTerminal ? TERMINAL_LIMIT : Number.POSITIVE_INFINITY));
 
 /** Yields the items of successive pages. Prints the cursor to standard error if more items remain. */
 export async function* itemsOf<Item>(
@@ -67,10 +71,10 @@ export async function* itemsOf<Item>(
     after: string | undefined;
     limit: number;
   }) => Promise<{ readonly items: readonly Item[]; readonly next: string | null }>,
-  { after, limit = LIMIT_DEFAULT, all }: PageOptions,
+  options: PageOptions,
 ): AsyncGenerator<Item> {
-  let left = all ? Number.POSITIVE_INFINITY : limit;
-  for (let cursor = after; ; ) {
+  let left = limitOf(options);
+  for (let cursor = options.after; ; ) {
     const { items, next } = await ask({ after: cursor, limit: Math.min(left, PAGE_MAX) });
     yield* items;
     if (next === null) return;

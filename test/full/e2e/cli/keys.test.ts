@@ -53,7 +53,7 @@ test('del, enable and disable take several keys, and those on standard input', a
     code: 0,
     out: expect.stringMatching(/^\{"key":"k0",.*\n\{"key":"k1",.*\n$/),
   });
-  const listed = await hearsay(['ls', '--keys', '--all']);
+  const listed = await hearsay(['ls', '--keys']);
   expect(listed.out.split('\n')).toHaveLength(keys.length);
   expect(await hearsay(['del', '-'], listed.out.replace('stays\n', '\r\n'))).toMatchObject({
     code: 0,
