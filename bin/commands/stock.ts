@@ -14,7 +14,7 @@ import { amountText, SHARE_HEAD, shareRow, sharesText, shortfallLines, stockPlac
 import { stockFieldsOf, typesAt } from '../access/types-at.ts';
 import { warnOfWildcards } from '../input/wildcards.ts';
 import { ask, type PlaceOptions, placeQuery } from './data.ts';
-import { checkOtherTypes } from './other-types.ts';
+import { refuseMixing } from './other-types.ts';
 import { checkFreshness } from '../access/freshness.ts';
 
 export interface ChangeOptions extends PlaceOptions {
@@ -32,7 +32,7 @@ export async function change(
   if (hint !== undefined && op !== 'add')
     throw new Failure(EXIT.failed, 'TypeMismatch', `${shellQuote(key)} is not a stock. Nothing was changed.`, { hint });
   // A take never creates a stock.
-  const warnOfOtherTypes = op !== 'take' ? checkOtherTypes(key, 'stock', options) : undefined;
+  if (op !== 'take') await refuseMixing(key, 'stock', options);
   const answer = await ask<{ value: Json }>(options, 'POST', key, placeQuery(options, 'stock'), {
     op,
     amount,

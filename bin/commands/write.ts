@@ -10,7 +10,7 @@ import { shellSession } from '../shell/session.ts';
 import { typesAt } from '../access/types-at.ts';
 import { asFieldValues, LeftBehind } from './described-rows.ts';
 import { Misses, noteMissedKeys, type Removal } from './no-effect.ts';
-import { checkOtherTypes, refuseMixing } from './other-types.ts';
+import { refuseMixing } from './other-types.ts';
 import { ask, type PlaceOptions, placeQuery, printedAs } from './data.ts';
 
 export interface WriteOptions extends PlaceOptions {
@@ -46,7 +46,6 @@ export async function set(key: string, text: string, options: WriteOptions): Pro
   if (type === 'map' && !isList && kindOf(value) !== 'a JSON object')
     throw usageFailure(`A map needs a JSON object, but the value is ${kindOf(value)}.`, `Example: '{"name":"Ann"}'`);
   await refuseMixing(key, isList ? 'list' : type, options);
-  const warnOfOtherTypes = checkOtherTypes(key, isList ? 'list' : type, options, value);
   const query = { ...placeQuery(options), merge: merge ? 'true' : undefined };
   const answer = await ask<Written>(options, 'PUT', key, query, { value, ttlMs: options.ttl });
   await printWritten(options, answer);
@@ -54,7 +53,6 @@ export async function set(key: string, text: string, options: WriteOptions): Pro
   if (answer.type !== type) return answer.dots.length === 0 ? noteUnchanged(options) : undefined;
   // The user did not see piped input, and cannot tell how it was read.
   if (text === '-' && !options.json && !options.string) note(`Stored ${type === 'map' ? 'a map' : kindOf(value)}.`);
-  await warnOfOtherTypes();
 }
 
 /** Handles `hearsay get KEY | hearsay set KEY -`. Returns false if `input` is anything else. */
@@ -91,12 +89,10 @@ function kindOf(value: Json): string {
 
 export async function incr(key: string, amount: number, options: PlaceOptions): Promise<void> {
   await refuseMixing(key, 'counter', options);
-  const warnOfOtherTypes = checkOtherTypes(key, 'counter', options);
   const query = placeQuery(options, 'counter');
   const answer = await ask<Written>(options, 'POST', key, query, { op: 'add', amount });
   if (!options.json && answer.value !== undefined) await print(valueText(answer.value));
   await printWritten(options, answer);
-  await warnOfOtherTypes();
 }
 
 /** `add` and `remove`: sends one request per element. If one fails, others may still have been written. */
@@ -109,14 +105,12 @@ export async function changeSet(
   const query = placeQuery(options, 'set');
   const parsed = texts.map((text) => parseValue(text, options.string === true));
   const values = await asFieldValues(key, parsed, options);
-  if (op === 'add') await refuseMixing(key, 'set', options);
-  const warnOfOtherTypes = checkOtherTypes(key, options.type ?? 'set', options);
+  if (op === 'add') await refuseMixing(key, options.type ?? 'set', options);
   const misses = new Misses<Json>();
   await forEach(values, options, async (value) =>
     misses.count(value, await ask(options, 'POST', key, query, { op, value, ttlMs: options.ttl })),
   );
   if (misses.first !== undefined && !options.json) note(`Nothing to remove: the set lacks ${misses.text}.`);
-  await warnOfOtherTypes();
 }
 
 /** `hearsay list`: sends the changes one after another, because their order matters. */
@@ -125,13 +119,11 @@ export async function changeList(key: string, changes: readonly object[], option
   // scripts read it in the answer.
   const query = placeQuery(options, 'map');
   await refuseMixing(key, 'list', options);
-  const warnOfOtherTypes = checkOtherTypes(key, 'list', options);
   for (const change of changes) {
     const answer = await ask<Written>(options, 'POST', key, query, change);
     await printWritten(options, answer);
     if (answer.dots.length === 0 && !options.json) note('Nothing to remove: the list has no item at that index.');
   }
-  await warnOfOtherTypes();
 }
 
 export function insertions(texts: readonly string[], index: number | undefined, options: WriteOptions): object[] {
@@ -144,14 +136,11 @@ export function insertions(texts: readonly string[], index: number | undefined, 
 }
 
 export async function setFlags(value: boolean, keys: readonly string[], options: WriteOptions): Promise<void> {
-  const [key] = keys;
   const isPiped = await arePiped(keys, options);
-  const isMany = key === undefined || keys.length > 1 || isPiped;
-  const warnOfOtherTypes = isMany ? nothing : checkOtherTypes(key, options.type ?? 'flag', options);
   const misses = new Misses<string>();
   for await (const some of isPiped ? pipedKeys(options) : [keys]) {
     await forEach(some, options, async (each) => {
-      if (value) await refuseMixing(each, 'flag', options);
+      if (value) await refuseMixing(each, options.type ?? 'flag', options);
       return misses.count(
         each,
         await ask(options, 'PUT', each, placeQuery(options, 'flag'), { value, ttlMs: options.ttl }),
@@ -159,7 +148,6 @@ export async function setFlags(value: boolean, keys: readonly string[], options:
     });
   }
   await noteMissedKeys('disable', misses, options);
-  await warnOfOtherTypes();
 }
 
 export async function del(keys: readonly string[], options: DeleteOptions): Promise<void> {
@@ -195,8 +183,6 @@ async function* pipedKeys({ json }: PlaceOptions): AsyncGenerator<readonly strin
   }
   if (count === 0 && !json) note('Nothing to do: standard input has no keys.');
 }
-
-const nothing = async (): Promise<void> => {};
 
 /**
  * Whether to read the keys from standard input. `-` alone means yes, but after `--` it is a key. It is also a key if

@@ -233,6 +233,7 @@ describe('commands against a node', () => {
     expect(await output('get', 'tags', '--type', 'set')).toBe('3\nmilk\n');
     expect(await output('get', 'tags', '--has', 'milk')).toBe('true\n');
     expect(await hearsay('get', 'tags', '--has', '3', '--string')).toMatchObject({ code: 1, out: 'false\n', err: '' });
+    await store.set('tags', { wins: 'off' }).add('x');
     expect(await json('add', 'tags', 'x', '--type', 'set-remove-wins')).toMatchObject({ type: 'set-remove-wins' });
     expect(await output('get', 'tags')).toBe('set-remove-wins\tx\nset\t3\nset\tmilk\n');
   });
@@ -275,7 +276,7 @@ describe('commands against a node', () => {
 
   test('ls', async () => {
     for (const key of ['l:a', 'l:b', 'l:c']) await output('set', key, `of ${key}`);
-    await output('incr', 'l:b', '--json');
+    await store.counter('l:b').add(1);
     expect(await output('ls', 'l:')).toBe(
       'l:a\tregister\tof l:a\nl:b\tcounter\t1\nl:b\tregister\tof l:b\nl:c\tregister\tof l:c\n',
     );

@@ -95,38 +95,29 @@ test('a session covers a command with many keys', async () => {
   expect(await hearsay(['get', 'a', '--session', file])).toMatchObject({ err: expect.stringContaining('[NotFound]') });
 });
 
-test('a write to a key that holds another type warns, and suggests the likely command', async () => {
-  const cases: [args: string[], told: string[]][] = [
-    [['set', 'visits', '10'], []],
-    [
-      ['incr', 'visits'],
-      ['visits also holds a register', 'hearsay incr visits 10 && hearsay del visits --type register'],
-    ],
-    [
-      ['set', 'visits', '5'],
-      [
-        'also holds a counter',
-        'hearsay incr visits 4 && hearsay del visits --type register',
-        'To delete the counter: hearsay del visits --type counter',
-      ],
-    ],
-    [
-      ['add', 'visits', 'x'],
-      ['also holds a counter', 'also holds a register'],
-    ],
-    [['set', 'user 1', '{"name":"Ann"}'], []],
-    [['set', 'user 1', 'Bob', '--field', 'name'], ["'user 1' also holds a register"]],
-    [['incr', 'user 1', '--field', 'name'], ["'user 1' --field name also holds a register"]],
-    [['enable', 'dark'], []],
-    [['disable', 'dark', '--type', 'flag-disable-wins'], ['also holds a flag,']],
-    [['incr', 'visits', '--json'], []],
+test('a write that would give a key or field a second type is refused', async () => {
+  await store.batch(() => {
+    store.register('visits').set(10);
+    store.map('user 1').set('name', 'Ann');
+    store.flag('dark').enable();
+    store.register('both').set(1);
+    store.counter('both').add(1);
+  });
+  const { clock } = store.status();
+  const cases: [line: string, told: string][] = [
+    ['incr visits', 'visits is a register, but this command writes a counter'],
+    ['incr visits --json', 'TypeMismatch'],
+    ['add visits x', 'hearsay set visits VALUE'],
+    ['stock add visits 1', 'writes a stock'],
+    ['set visits Bob --field name', 'writes a map'],
+    ['incr "user 1" --field name', "'user 1' --field name is a register"],
+    ['set dark 1', 'dark is a flag,'],
+    ['enable dark --type flag-disable-wins', 'writes a flag-disable-wins'],
   ];
-  for (const [args, told] of cases) {
-    const { code, err } = await hearsay(args);
-    expect({ args, code }).toEqual({ args, code: 0 });
-    if (told.length === 0) expect({ args, err }).toEqual({ args, err: '' });
-    for (const text of told) expect(err).toContain(text);
-  }
+  const { code, err } = await hearsay(['shell', '--keep-going'], cases.map(([line]) => line).join('\n'));
+  for (const [, told] of cases) expect(err).toContain(told);
+  expect([code, store.status().clock]).toEqual([1, clock]);
+  expect(await hearsay(['incr', 'both'])).toMatchObject({ code: 0, out: '2\n' });
 });
 
 test('a prefix token writes its keys without a warning', async () => {

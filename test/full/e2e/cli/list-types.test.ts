@@ -127,10 +127,9 @@ describe('the command line', { timeout: 60_000 }, () => {
     expect((await hearsay('set all x -f title')).code).toBe(0);
   });
 
-  test('gives no advice that deletes a document', async () => {
-    const { err } = await hearsay('set all x');
-    expect(err).toContain('all also holds a document');
-    expect(err.match(/hearsay del .*/g)).toEqual(['hearsay del all --field NAME', 'hearsay del all --type list']);
+  test('writes a field beside a document, and deletes a list without it', async () => {
+    expect((await hearsay('set note x')).err).toContain('note is a document');
+    expect((await hearsay('set note x -f title')).code).toBe(0);
     await hearsay('del all --type list');
     expect([store.list('all').length, chunksAt('all')]).toEqual([0, 1]);
   });
