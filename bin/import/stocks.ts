@@ -35,7 +35,6 @@ export class StockImport {
   #newStocks: 'skip' | 'alone' | undefined;
   /** A member recounts last, so it has written the rest of the request that failed. */
   #hasFailedRecount = false;
-  #hasWarnedOfRestart = false;
 
   constructor({ stocktake, allowShortfall, withoutQuorum, restartStocks }: StockOptions) {
     this.#restartsStocks = restartStocks === true || undefined;
@@ -47,18 +46,7 @@ export class StockImport {
   /** As `send`, for a dry run. It needs no quorum, and adds nothing to the counts. */
   async check<Answer extends object>(post: (fields: object) => Promise<Answer>): Promise<Answer> {
     const fields = { isStocktake: this.#isStocktake, restartsStocks: this.#restartsStocks };
-    const answer = await post(fields).catch((error: unknown) => Promise.reject(withRestartHint(error)));
-    this.#warnOfRestart(answer);
-    return answer;
-  }
-
-  #warnOfRestart({ restartedStocks = 0 }: { readonly restartedStocks?: number }): void {
-    if (restartedStocks === 0 || this.#restartsStocks || this.#hasWarnedOfRestart) return;
-    this.#hasWarnedOfRestart = true;
-    note(
-      'The file creates a deleted stock again, of which a device has a share. What the device sells offline does not lower the new amount.',
-      'Let the devices sync, and correct the amount with --stocktake. --restart-stocks omits this warning.',
-    );
+    return post(fields).catch((error: unknown) => Promise.reject(withRestartHint(error)));
   }
 
   /** `post` sends one request with these further fields. Once a quorum has failed, all but the amounts of stocks is imported. */
@@ -85,7 +73,6 @@ export class StockImport {
     });
     for (const name of ['keptStocks', 'skippedStocks', 'recountedStocks', 'loosenedStocks'] as const)
       this.#counts[name] += (answer as StockCounts)[name] ?? 0;
-    this.#warnOfRestart(answer);
     if (this.#counts.skippedStocks > 0) process.exitCode = EXIT.failed;
     return answer;
   }
@@ -122,7 +109,7 @@ const isOfDeletedStock = (error: unknown): boolean =>
 const isFailedRecount = (error: unknown): boolean =>
   ['ShareUnreachable', 'SoldOut'].includes(failureOf(error).code) && !isOfDeletedStock(error);
 
-/** A member of 0.4.0 refuses a restart. The usual hint is to reclaim the share, which a deleted stock does not allow. */
+/** The usual hint is to reclaim the share, which a deleted stock does not allow. */
 function withRestartHint(error: unknown): unknown {
   const { code, message, exitCode } = failureOf(error);
   if (code !== 'ShareUnreachable' || !isOfDeletedStock(error)) return error;

@@ -40,7 +40,7 @@ export const STOCK_IMPORT_BODY = {
   'restartsStocks?': {
     ...BOOLEAN,
     description:
-      'Whether to create a deleted stock again although a device has a share of it. `restartedStocks` counts those. With `false`, that fails with `ShareUnreachable`. Default: true.',
+      'Whether to create a deleted stock again although a device has a share of it. `restartedStocks` counts those. Default: false, which fails with `ShareUnreachable`.',
   },
 };
 
@@ -121,7 +121,7 @@ export function checkRestarts(
     const holders = new Ledger(host, mapOf(item)).formerShareholders.filter(isDevice);
     if (holders.length === 0) continue;
     restartedStocks++;
-    if (body['restartsStocks'] !== false) continue;
+    if (body['restartsStocks'] === true) continue;
     const text = `The stock in ${JSON.stringify(item.key)} was deleted while devices had shares of it. What they sell offline would not lower the imported amount. Let them sync and correct the amount, then allow the import to restart the stock.`;
     throw new HearsayError('ShareUnreachable', text, { key: item.key, holders, isDeleted: true });
   }

@@ -222,7 +222,7 @@ test('the commands record a sale that has happened, and name a shortfall', async
   expect((await hearsay('status')).out).toContain('1 stock has a shortfall');
 });
 
-test('an import warns when it starts a deleted stock again while a device has a share', async () => {
+test('an import starts a deleted stock again only on request while a device has a share', async () => {
   const validate = schemaRule(defineCollection('products', { left: stock() }));
   const store = await openMember({ validate });
   const device = await openStore({ storage: 'memory', role: 'leaf', join: [String(store.address)] });
@@ -242,11 +242,11 @@ test('an import warns when it starts a deleted stock again while a device has a 
     'import rows.csv --prefix products/ --key id --stock left --stocktake',
   ];
   const deletes = ['del pot', 'del products/a'];
-  const warned = await hearsay(...imports.slice(0, 2), 'del products/a', imports[2]!);
-  expect(warned.err.match(/creates a deleted stock again/g)?.length, warned.err).toBe(3);
-  expect([warned.code, store.stock('pot').get()], warned.err).toEqual([0, 5]);
+  const refused = await hearsay(...imports);
+  expect(refused.err.match(/add --restart-stocks/g)?.length, refused.err).toBe(3);
+  expect([refused.code, [...store.keys()]], refused.err).toEqual([1, []]);
 
-  const quiet = await hearsay(...deletes, ...imports.map((line) => `${line} --restart-stocks`), ...deletes);
+  const quiet = await hearsay(...imports.map((line) => `${line} --restart-stocks`), ...deletes);
   expect([quiet.code, quiet.err.includes('deleted stock')], quiet.err).toEqual([0, false]);
 
   // Only the member had a share of the new stocks, but the device still has its shares of the first ones.
@@ -256,9 +256,9 @@ test('an import warns when it starts a deleted stock again while a device has a 
       headers: { 'content-type': 'application/json' },
       body: JSON.stringify({ items: [{ key: 'pot', type: 'stock', value: 5 }], ...more }),
     }).then((response) => response.json());
-  expect(JSON.stringify(await post({ restartsStocks: false }))).toContain('ShareUnreachable');
+  expect(JSON.stringify(await post({}))).toContain('ShareUnreachable');
   expect([...store.keys()]).toEqual([]);
-  expect(await post({})).toMatchObject({ restartedStocks: 1 });
+  expect(await post({ restartsStocks: true })).toMatchObject({ restartedStocks: 1 });
   await hearsay('del pot');
 
   await device.stock('pot').release();
@@ -269,7 +269,7 @@ test('an import warns when it starts a deleted stock again while a device has a 
   expect(again.err).not.toContain('deleted stock');
 });
 
-test('import --collection warns of a deleted stock with a device share, also in a dry run', async () => {
+test('import --collection refuses a deleted stock with a device share before its first write', async () => {
   const store = await openMember({ validate: schemaRule(defineCollection('products', { left: stock() })) });
   const device = await openStore({ storage: 'memory', role: 'leaf', join: [String(store.address)] });
   const hearsay = commandOn(store);
@@ -280,9 +280,9 @@ test('import --collection warns of a deleted stock with a device share, also in 
   // The file takes several requests.
   const file = `id,left\n${Array.from({ length: 500 }, (_, at) => `r${at},\n`).join('')}green,30\n`;
   const load = (flags: string) => hearsay(`import - --format csv --collection products${flags}`, file);
-  const warned = { code: 0, err: expect.stringMatching(/creates a deleted stock again.*501 new/s) };
-  expect(await load(' --dry-run')).toMatchObject(warned);
+  for (const flags of [' --dry-run', ''])
+    expect(await load(flags)).toMatchObject({ code: 1, err: expect.stringContaining('add --restart-stocks') });
   expect([...store.keys()]).toEqual([]);
-  expect(await load('')).toMatchObject(warned);
+  expect(await load(' --restart-stocks')).toMatchObject({ code: 0 });
   expect(leftOn(store, 'green')).toBe(30);
 });
