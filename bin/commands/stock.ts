@@ -28,8 +28,7 @@ export async function change(
   options: ChangeOptions,
 ): Promise<void> {
   const hint = op === 'take' || options.field !== undefined ? undefined : await fieldHintFor(key, options);
-  // Scripts of earlier releases may add a stock beside a key's fields, so `add` only warns.
-  if (hint !== undefined && op !== 'add')
+  if (hint !== undefined)
     throw new Failure(EXIT.failed, 'TypeMismatch', `${shellQuote(key)} is not a stock. Nothing was changed.`, { hint });
   // A take never creates a stock.
   if (op !== 'take') await refuseMixing(key, 'stock', options);
@@ -39,9 +38,6 @@ export async function change(
     hasHappened: options.happened,
   }).catch((error) => withFieldHint(error, key, options));
   await (options.json ? printJson(answer) : print(valueText(answer.value)));
-  if (hint === undefined) await warnOfOtherTypes?.();
-  else if (!options.json)
-    note(`This created a second stock. ${hint}`, 'To remove the new one, use "hearsay del" with --type stock.');
 }
 
 /** If there is no stock at the place that was named, returns the key's stock fields as a hint. */

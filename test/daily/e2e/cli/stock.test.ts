@@ -33,20 +33,14 @@ test('the commands treat a stock as one value', async () => {
     '',
   ]);
   expect(await hearsay('stock take cup 4')).toMatchObject({ code: 1, err: expect.stringContaining('3 left') });
-  for (const line of ['stock allow-shortfall row', 'stock recount row 5', 'stock shares row'])
+  for (const line of ['stock add row 5', 'stock allow-shortfall row', 'stock recount row 5', 'stock shares row'])
     expect(await hearsay(line), line).toMatchObject({ code: 1, err: expect.stringContaining('at: --field left') });
   expect(await hearsay('stock take row')).toMatchObject({
     code: 1,
     err: expect.stringMatching(/does not exist.*SoldOut.*--field left/s),
   });
-  expect(await hearsay('stock add row 5')).toMatchObject({
-    code: 0,
-    out: '5\n',
-    err: expect.stringContaining('at: --field left'),
-  });
-  await hearsay('del row --type stock');
   expect(till.map('row').toObject()).toEqual({ left: 1 });
-  expect(await hearsay('set cup 9')).toMatchObject({ code: 1, err: expect.stringContaining('cannot be set') });
+  expect(await hearsay('set cup 9')).toMatchObject({ code: 1, err: expect.stringContaining('cup is a stock') });
   const { out } = await hearsay(`diff ${till.port} ${other.port}`);
   expect(out).toMatch(/^cup\tstock\ttill\tthis writer has taken 2 in all\t/m);
   expect(out).not.toContain('~stock');
