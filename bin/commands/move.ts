@@ -1,7 +1,7 @@
 /**
  * `hearsay spaces move`: moves the keys under a prefix from the default space into a named one. A member does the work
- * (src/api/http/routes/move.ts), and this file reports it. Write rules do not validate moved records. The command warns
- * of that, and then moves the records anyway.
+ * (src/api/http/routes/move.ts), and this file reports it. Write rules do not validate moved records, so members that
+ * have rules refuse the move without `--skip-rules`.
  */
 import type { LeftRecord, MoveResult } from '../../src/api/client/index.ts';
 import { connect } from '../access/client.ts';
@@ -32,20 +32,8 @@ export async function move(options: MoveOptions): Promise<void> {
   const client = connect(options);
   using progress = new Progress('move', 'records');
   const settings = { prefix, to, keepsPrefix: keepPrefix, prefer, addsCounters: addCounters, timeoutMs: timeout };
-  const attempt = (stopsAtRules: true | undefined): Promise<MoveResult> =>
-    client.spaces.move({ ...settings, stopsAtRules, onProgress: ({ moved }) => progress.show(moved) });
-  // If the members have no write rules, the first attempt does the whole move. If they have, `stopsAtRules` makes it
-  // fail before anything moves, so that the warning comes first. A member of 0.3.0 or earlier rejects that option as an
-  // unknown field, and only its message shows that. In both cases, a second attempt moves without the option.
-  const result = await attempt(skipRules ? undefined : true)
-    .catch((error: unknown) => {
-      const { code, message } = failureOf(error);
-      if (code === 'WriteRefused') note(RULES_WARNING);
-      else if (message.includes("unknown field 'stopsAtRules'"))
-        note('The member is of an earlier release. If it has write rules, they do not validate the moved records.');
-      else throw error;
-      return attempt(undefined);
-    })
+  const result = await client.spaces
+    .move({ ...settings, stopsAtRules: !skipRules, onProgress: ({ moved }) => progress.show(moved) })
     .catch((error: unknown) => Promise.reject(withHint(error)));
   progress.end();
   if (result.leftCount > 0 || result.isStillWritten) process.exitCode = EXIT.failed;
@@ -53,14 +41,14 @@ export async function move(options: MoveOptions): Promise<void> {
   await report(result, options);
 }
 
-const RULES_WARNING =
-  'The members have write rules, which do not validate the moved records. Check the data in the space. --skip-rules omits this warning.';
+const RULES_HINT = 'Check the data under the prefix, and then add --skip-rules.';
 
 /** The codes of transient errors, after which the same command may succeed. */
 const PASSING = ['QuorumNotReached', 'OutcomeUnknown', 'SpaceUnavailable', 'Overloaded', 'Closing', 'Unreachable'];
 
 function withHint(error: unknown): unknown {
   const { code, message, exitCode } = failureOf(error);
+  if (code === 'WriteRefused') return new Failure(exitCode, code, message, { hint: RULES_HINT, cause: error });
   if (!PASSING.includes(code)) return error;
   const hint =
     'Nothing is lost. Run the command again when the members are up (see: hearsay status). Counters and stocks need all holders of the space.';

@@ -44,7 +44,11 @@ export function defineSpaces(program: Command): void {
 
   readOnlyCommand(commands, 'list', "List the cluster's spaces, or those stored in a directory.")
     .argument('[start]', 'list only the names that start with this text', '')
-    .option('-n, --limit <names>', 'print at most this many names; default: 100 on a terminal, else all', parseCount(1, 1_000_000_000))
+    .option(
+      '-n, --limit <names>',
+      'print at most this many names; default: 100 on a terminal, else all',
+      parseCount(1, 1_000_000_000),
+    )
     .option('--all', 'print all names, fetching them page by page')
     .option('--after <name>', 'start after this name')
     .addHelpText('after', examples('hearsay spaces list', 'hearsay spaces list team: --all'))
@@ -82,7 +86,7 @@ export function defineSpaces(program: Command): void {
       ).choices(['source', 'target']),
     )
     .option('--add-counters', 'add a counter or stock to one that the space has of its own')
-    .option('--skip-rules', 'do not warn that write rules do not validate moved records')
+    .option('--skip-rules', 'move although write rules do not validate the moved records')
     .option('--timeout <duration>', 'how long each step waits for other members; default: 5s', parseTimeout(10))
     .addHelpText(
       'after',

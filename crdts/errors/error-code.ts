@@ -95,7 +95,7 @@ export type ErrorCode =
   /**
    * The stock has enough, but the replicas that hold it did not answer. Nothing was taken. `facts.holders` has their ids.
    * After a take has asked for them, `facts.shares` lists each one's `holder`, `name` and `share`, the largest first.
-   * With `facts.isDeleted`, an import with `restartsStocks: false` would [restart a deleted stock](docs/lan/STOCK.md#deleting) of which devices have shares.
+   * With `facts.isDeleted`, an import without `restartsStocks` would [restart a deleted stock](docs/lan/STOCK.md#deleting) of which devices have shares.
    * Remedy: Retry when they are back, or reclaim the share of a replica that is lost.
    */
   | 'ShareUnreachable'

@@ -16,8 +16,8 @@ export interface MoveOptions extends CallOptions {
   /** Adds a counter or stock to one that the space has of its own. By default, that is a conflict. */
   readonly addsCounters?: boolean | undefined;
   /**
-   * Write rules do not validate moved records. With this option, the move throws `WriteRefused` instead if the members have
-   * rules and there are records to move. A member of 0.3.0 or earlier answers it with `InvalidRequest`.
+   * Write rules do not validate moved records, so the move throws `WriteRefused` if the members have rules and there are
+   * records to move. Pass false once you have checked the data. Default: true.
    */
   readonly stopsAtRules?: boolean | undefined;
   /** How long each step waits for a quorum, in ms. Default: 5,000. */

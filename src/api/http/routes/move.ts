@@ -46,7 +46,7 @@ export const MOVE_ROUTE: Route = {
     'stopsAtRules?': {
       ...BOOLEAN,
       description:
-        'Fail with `WriteRefused` if there are records to move and the holder has write rules, which would not validate them.',
+        'Fail with `WriteRefused` if there are records to move and the holder has write rules, which would not validate them. Default: true.',
     },
     'after?': { ...TEXT, description: 'The `next` value of the previous step.' },
   }),
@@ -78,7 +78,7 @@ type MoveBody = Pick<MoveOptions, 'prefix' | 'keepsPrefix' | 'prefer' | 'addsCou
 async function runMoveStep({ store: target, space, context, body, query, signal }: Call): Promise<Answer> {
   // The call's store is the space in the URL. That of the context is the member's default space.
   const source = context.store;
-  const { stopsAtRules = false, ...choices } = body as MoveBody;
+  const { stopsAtRules = true, ...choices } = body as MoveBody;
   const options: MoveOptions = {
     ...choices,
     hosts: hostsOf(source, target, space as string),

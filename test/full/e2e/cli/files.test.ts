@@ -5,7 +5,6 @@ import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { Client } from '../../../../src/api/client/index.ts';
-import { MOVE_ROUTE } from '../../../../src/api/http/routes/move.ts';
 import { filesOf } from '../../../../src/app/files/index.ts';
 import type { Store } from '../../../../src/index.ts';
 import { type RunOptions, run } from '../../../support/processes/cli-process.ts';
@@ -93,7 +92,7 @@ test('spaces move names what stays, and says what happens to later writes', asyn
   expect([[...store.keys()], space.register('a').get(), space.register('b').get()]).toEqual([[], 1, 2]);
 });
 
-test('spaces move warns that write rules do not validate its records, and stops only on request', async () => {
+test('spaces move bypasses write rules only on request', async () => {
   const stores = await openCluster(2, { copies: 1, validate: () => false });
   const [store] = holdersOf(stores, 't').others as [Store];
   const line = 'spaces move --prefix t/ --to t';
@@ -101,32 +100,12 @@ test('spaces move warns that write rules do not validate its records, and stops 
     run(['shell', '--keep-going', '--url', String(store.address)], { input: lines.join('\n') });
   await store.with({ w: 'all' }).register('t/a').set(1);
   const { spaces } = new Client(String(store.address));
-  const stopped = spaces.move({ prefix: 't/', to: 't', stopsAtRules: true });
-  await expect(stopped).rejects.toMatchObject({ code: 'WriteRefused' });
-  const warned = await hearsay(line);
-  expect([warned.code, warned.out, warned.err]).toEqual([
-    0,
-    expect.stringContaining('Moved 1 record'),
-    expect.stringContaining('have write rules'),
-  ]);
+  await expect(spaces.move({ prefix: 't/', to: 't' })).rejects.toMatchObject({ code: 'WriteRefused' });
+  expect(await hearsay(line)).toMatchObject({ code: 1, out: '', err: expect.stringContaining('add --skip-rules') });
 
-  await store.with({ w: 'all' }).register('t/c').set(1);
-  const quiet = await hearsay(`${line} --skip-rules`, line);
-  expect([quiet.code, quiet.out]).toEqual([0, expect.stringMatching(/Moved 1 record.*Nothing was moved/s)]);
-  expect(quiet.err).not.toContain('have write rules');
+  const skipped = await hearsay(`${line} --skip-rules`, line);
+  expect([skipped.code, skipped.out]).toEqual([0, expect.stringMatching(/Moved 1 record.*Nothing was moved/s)]);
 
-  // A program needs no option.
   await store.with({ w: 'all' }).register('t/b').set(1);
-  expect(await spaces.move({ prefix: 't/', to: 't' })).toMatchObject({ moved: 1 });
-});
-
-test('spaces move works on a member that cannot stop at write rules, and says so', async () => {
-  const { store, hearsay } = await setUp();
-  const fields = MOVE_ROUTE.body?.properties as Record<string, unknown>;
-  const { stopsAtRules } = fields;
-  delete fields['stopsAtRules'];
-  later(() => void Object.assign(fields, { stopsAtRules }));
-  await store.register('t/a').set(1);
-  const { code, err } = await hearsay('spaces move --prefix t/ --to t');
-  expect([code, err, [...store.keys()]]).toEqual([0, expect.stringContaining('earlier release'), []]);
+  expect(await spaces.move({ prefix: 't/', to: 't', stopsAtRules: false })).toMatchObject({ moved: 1 });
 });
