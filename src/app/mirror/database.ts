@@ -8,6 +8,7 @@
 import { randomUUID } from 'node:crypto';
 import type { Client } from 'pg';
 import { HearsayError } from '../../../crdts/errors/error.ts';
+import { isLoopbackHost } from '../../platform/discovery/addresses.ts';
 import { unlessAborted } from '../../platform/system/abort.ts';
 import { explained, unavailable } from './errors.ts';
 import { invalidOption } from './options.ts';
@@ -64,9 +65,13 @@ export class Database {
       throw new HearsayError('DependencyMissing', text, { package: 'pg' }, cause);
     });
     try {
+      const { host } = new pg.default.Client({ connectionString: options.url });
+      // By default, pg sends all data in clear text. An `sslmode` in the URL overrides this.
+      const needsTls = !isLoopbackHost(host) && !host.startsWith('/') && !process.env['PGSSLMODE'];
       const newClient = (): Client =>
         new pg.default.Client({
           connectionString: options.url,
+          ssl: needsTls || undefined,
           fallback_application_name: 'hearsay mirror',
           connectionTimeoutMillis: CONNECT_MS,
           keepAlive: true,

@@ -24,6 +24,10 @@ const STATES_BY_TEXT: readonly (readonly [RegExp, string])[] = [
   [/SSL required|unsupported startup parameter/, '22023'],
 ];
 
+const TLS_FAILURE = /not support SSL|certificate/i;
+const TLS_ADVICE =
+  "Give Postgres a certificate for its host name, and name its issuer's file with ?sslrootcert=. To send the data in clear text, add ?sslmode=disable to the URL.";
+
 const ADVICE: readonly (readonly [RegExp, string])[] = [
   [/^28/, 'Check the user and the password, in the URL or in PGPASSWORD.'],
   [/^3D000/, 'Create the database.'],
@@ -50,7 +54,8 @@ export function explained(error: unknown, database: string, isConnected: boolean
   const sqlState = meant ?? given;
   if (PASSING.test(sqlState ?? '') || (sqlState === NOT_ALLOWED_NOW && !isConnected))
     return unavailable(database, reason, sqlState);
-  const text = `Postgres at ${database} refused the mirror: ${reason}. ${lookUp(ADVICE, sqlState ?? '') ?? ''}`;
+  const advice = given === undefined && TLS_FAILURE.test(message) ? TLS_ADVICE : lookUp(ADVICE, sqlState ?? '');
+  const text = `Postgres at ${database} refused the mirror: ${reason}. ${advice ?? ''}`;
   return new HearsayError('MirrorRefused', text.trim(), { database, sqlState, reason });
 }
 

@@ -328,6 +328,17 @@ describe.skipIf(!hasPostgres)('a running mirror', () => {
     await shows('a1', 'rank');
   });
 
+  test('sends nothing to another host in clear text, unless the URL says so', async () => {
+    const { to, store } = await setUp();
+    // This spelling of 127.0.0.1 counts as another host.
+    const remote = to.replace('127.0.0.1', '0x7f000001');
+    await expect(startMirror(store, { to: remote }).done).rejects.toMatchObject({
+      code: 'MirrorRefused',
+      message: expect.stringContaining('sslmode=disable'),
+    });
+    await expect(startMirror(store, { to: `${remote}?sslmode=disable`, once: true }).done).resolves.toBeUndefined();
+  });
+
   test.skipIf(!hasPgBouncer).each(['md5', 'scram-sha-256'] as const)(
     'ends if PgBouncer refuses its login with %s',
     async (authType) => {
