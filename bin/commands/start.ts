@@ -113,7 +113,10 @@ export async function start(flags: StartOptions, version: string): Promise<void>
   const logger = createLogger(options.logLevel);
   const kept = flagsKeptByNpm().join(' ');
   if (kept !== '')
-    logger.warn({ flags: kept }, `npm did not pass these flags on; put them after "${ownCommand().start}"`);
+    throw usageFailure(
+      `npm did not pass these flags on: ${kept}.`,
+      `Put them after "${ownCommand().start}", and remove them from any .npmrc.`,
+    );
   for (const prefix of options.prefix ?? []) {
     const hint = wildcardHint(prefix, '--prefix');
     if (hint !== undefined) logger.warn({ prefix }, hint);

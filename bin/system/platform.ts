@@ -44,7 +44,7 @@ export function ownCommand(
 /** Returns the flags of `npm start` that npm took for its own settings, because no `--` reached it. */
 export function flagsKeptByNpm(env: NodeJS.ProcessEnv = process.env): string[] {
   if (env['npm_lifecycle_event'] !== 'start') return [];
-  return ['lan', 'new', 'join', 'dir', 'host', 'port', 'serve', 'alone']
+  return ['lan', 'new', 'join', 'dir', 'host', 'port', 'serve', 'alone', 'rules', 'backend', 'authorize', 'backups']
     .filter((name) => env[`npm_config_${name}`] !== undefined)
     .map((name) => `--${name}`);
 }

@@ -13,7 +13,7 @@ import { parseNodeUrl } from '../../../../bin/access/client.ts';
 import { failureOf } from '../../../../bin/output/failure.ts';
 import { createProgram } from '../../../../bin/program.ts';
 import { commandsOf } from '../../../support/processes/command-tree.ts';
-import { ClientError, keySegment } from '../../../../src/api/client/index.ts';
+import { Client, ClientError, keySegment } from '../../../../src/api/client/index.ts';
 import { prettyLine } from '../../../../bin/output/logging.ts';
 import { hasColour, table } from '../../../../bin/output/output.ts';
 import {
@@ -233,9 +233,15 @@ describe('commands against a node', () => {
     expect(await output('get', 'tags', '--type', 'set')).toBe('3\nmilk\n');
     expect(await output('get', 'tags', '--has', 'milk')).toBe('true\n');
     expect(await hearsay('get', 'tags', '--has', '3', '--string')).toMatchObject({ code: 1, out: 'false\n', err: '' });
-    await store.set('tags', { wins: 'off' }).add('x');
+    await new Client(node.url).set('tags', { wins: 'off' }).add('x');
     expect(await json('add', 'tags', 'x', '--type', 'set-remove-wins')).toMatchObject({ type: 'set-remove-wins' });
     expect(await output('get', 'tags')).toBe('set-remove-wins\tx\nset\t3\nset\tmilk\n');
+  });
+
+  test('start does not run without the flags that npm has kept', async () => {
+    const env = { npm_lifecycle_event: 'start', npm_config_dir: 'elsewhere' };
+    const outcome = await run(['start', '--port', '0', '--dir', newDir()], { env });
+    expect(outcome).toMatchObject({ code: 2, err: expect.stringContaining('did not pass these flags on: --dir') });
   });
 
   test('enable and disable', async () => {
@@ -276,7 +282,7 @@ describe('commands against a node', () => {
 
   test('ls', async () => {
     for (const key of ['l:a', 'l:b', 'l:c']) await output('set', key, `of ${key}`);
-    await store.counter('l:b').add(1);
+    await new Client(node.url).counter('l:b').add(1);
     expect(await output('ls', 'l:')).toBe(
       'l:a\tregister\tof l:a\nl:b\tcounter\t1\nl:b\tregister\tof l:b\nl:c\tregister\tof l:c\n',
     );
