@@ -96,8 +96,15 @@ export function elementPath(set: Path, element: Value): Path {
  */
 export const endOfPrefix = (prefix: Path): Path => `${prefix}\xff`;
 
+/**
+ * Stands for the end of a key, so a key prefix that ends with it selects only that key. It is a noncharacter, which
+ * Unicode reserves for internal use. Leaves store it in their list of prefixes, so it cannot change.
+ */
+export const KEY_END = '\ufdd0';
+
 /** Returns the path prefix of all user keys that start with `text`. '' selects all keys. */
-export const keysPrefix = (text: string): Path => textPart(text).slice(0, -1);
+export const keysPrefix = (text: string): Path =>
+  typeof text === 'string' && text.endsWith(KEY_END) ? textPart(text.slice(0, -1)) : textPart(text).slice(0, -1);
 
 /** Returns the path range of all user keys that start with `text`. */
 export function keyRange(text: string): { start: Path; end: Path } {

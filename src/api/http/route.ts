@@ -20,7 +20,7 @@ import type { Schema } from './schema.ts';
 
 export interface Caller {
   readonly mode: TokenMode;
-  /** The key prefixes that the caller may read. Null means all keys. */
+  /** The key prefixes that the caller may read, from `prefixesOf`. Null means all keys. */
   readonly prefixes: readonly string[] | null;
   /** Null for the node's owner, and on a node without a key. */
   readonly token: TokenClaims | null;
@@ -42,6 +42,8 @@ export interface Route {
   readonly scope?: 'space' | 'named' | 'spaces';
   /** An export that users may request. Its handler applies their key prefixes, and few run at once. */
   readonly isUserExport?: boolean;
+  /** Its handler leaves out the keys that the caller may not read, so `prefix` may be a right such as `user:1`. */
+  readonly filtersKeys?: boolean;
   /** One line for the OpenAPI document. A doc comment above a route's summary adds to it in docs/reference/HTTP.md. */
   readonly summary: string;
   readonly needs: Needs;

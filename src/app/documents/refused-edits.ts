@@ -12,7 +12,7 @@ import { fieldPrefix, keyPrefix, typed } from '../../../crdts/encoding/path.ts';
 import { NO_BYTES, writeStoredRecord } from '../../../crdts/records/record.ts';
 import { dotOfKey, keyOfDot } from '../../../crdts/records/records.ts';
 import { encodeValue } from '../../../crdts/types/register.ts';
-import { holdsAll } from '../../core/cluster/prefixes.ts';
+import { coversKey, prefixesFrom } from '../../core/cluster/prefixes.ts';
 import { idOf } from '../../core/cluster/notices.ts';
 import { ORPHAN_DOCUMENT_REASON } from '../../core/replica/outcomes/stored-refusals.ts';
 import { FINAL, WITHHELD } from '../../core/replica/outcomes/withholding.ts';
@@ -90,15 +90,15 @@ export const withheldDots = (store: DocumentStore, key: string, kind: string): D
 
 /** Whether the token still lets the user read the key. False without a token: only a deleted space then withholds writes. */
 export function mayRead(store: DocumentStore, key: string): boolean {
-  const read = spaceOf(store).status().signIn?.read;
-  return read === null || read?.some((prefix) => key.startsWith(prefix)) === true;
+  const { read = [], user } = spaceOf(store).status().signIn ?? {};
+  return read === null || coversKey(prefixesFrom(read, user), key);
 }
 
 /** Whether the store has evicted the key, and has not fetched it again. The keys of a deleted space count as deleted. */
 export function isEvicted(store: DocumentStore, key: string): boolean {
   const observed = contextOf(store)?.observed;
   if (observed === undefined) return false;
-  if (holdsAll(observed.interests ?? null, [key])) return observed.engine.isAwaited(keyPrefix(key));
+  if (coversKey(observed.interests ?? null, key)) return observed.engine.isAwaited(keyPrefix(key));
   return spaceOf(store).status().space?.state !== 'deleted';
 }
 

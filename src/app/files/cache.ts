@@ -22,6 +22,7 @@ import { blockCountOf } from './blocks.ts';
 import type { KeptBlocks } from './download.ts';
 import { type ListedFile, listedFile } from './missing.ts';
 import { blocksNamed, nameOf, type PageDatabase, resultOf, type Tables } from './page-database.ts';
+import { coversKey } from '../../core/cluster/prefixes.ts';
 
 /** A file that was used this recently is not dropped as outdated. Another tab may know of it before this one does. */
 const RECENT_MS = 10_000;
@@ -113,8 +114,7 @@ export class Cache {
 
   /** Drops the files outside `prefixes`, except those that no member has. */
   async keepOnly(prefixes: readonly string[]): Promise<void> {
-    const isOutside = ({ key }: { readonly key: string }): boolean =>
-      !prefixes.some((prefix) => key.startsWith(prefix));
+    const isOutside = ({ key }: { readonly key: string }): boolean => !coversKey(prefixes, key);
     await this.#database.run('write', async ({ uploads, blocks }) => {
       for (const upload of await resultOf<{ name: string; key: string; state: string }[]>(uploads.getAll())) {
         if (upload.state !== 'committed' || !isOutside(upload)) continue;

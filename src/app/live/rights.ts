@@ -1,6 +1,8 @@
 /** Follows the rights of a leaf's token, for the add-ons that keep data outside the store. */
 import type { SpaceApi } from '../../api/store/space/space-api.ts';
+import { prefixesFrom } from '../../core/cluster/prefixes.ts';
 
+/** The key prefixes that the rights stand for. */
 export interface Rights {
   readonly read: readonly string[];
   readonly write: readonly string[];
@@ -10,7 +12,8 @@ export interface Rights {
 export function rightsOf(store: SpaceApi): Rights | undefined {
   const { signIn } = store.status();
   // A token that has stopped covering the leaf's space has no prefixes.
-  return signIn?.read.length || signIn?.tokenId ? { read: signIn.read, write: signIn.write } : undefined;
+  if (!signIn?.read.length && !signIn?.tokenId) return undefined;
+  return { read: prefixesFrom(signIn.read, signIn.user), write: prefixesFrom(signIn.write, signIn.user) };
 }
 
 /** Calls `listener` whenever the store adopts other rights, in any tab. Returns a function that stops it. */

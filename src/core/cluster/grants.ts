@@ -42,7 +42,7 @@ import type { Engine } from '../../../crdts/engine/engine.ts';
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import { keysPrefix, type Path, SYSTEM } from '../../../crdts/encoding/path.ts';
 import type { Entry, SentRecord } from '../../../crdts/records/record.ts';
-import { bothOf, holdsAll, type Prefixes } from './prefixes.ts';
+import { bothOf, holdsAll, type Prefixes, prefixesFrom } from './prefixes.ts';
 import { type Identity } from './identity.ts';
 import { NODES, pathOfNode, readRecord, REMOVALS } from './node-record.ts';
 import { NOTICES, noticesOf } from './notices.ts';
@@ -54,7 +54,7 @@ export interface Grant {
   readonly id: string;
   /** For sync, `admin` is the same as `write`. Its extra rights apply only to the HTTP API. */
   readonly mode: 'read' | 'write' | 'admin';
-  /** The key prefixes that may be read. The empty prefix covers all keys. */
+  /** The rights to read (prefixes.ts). The empty one covers all keys. Compare keys with `prefixesOf`, not with these. */
   readonly prefixes: readonly string[];
   /** The expiry as wall-clock time, or null if the token never expires. */
   readonly expiresMs: number | null;
@@ -72,12 +72,14 @@ export interface Grant {
   readonly spacesMax?: number;
   /** The application's own claims. Absent if there are none. */
   readonly claims?: AppClaims;
+  /** Makes each right a plain prefix. No token has it. It is for simulations, whose keys have no separators. */
+  readonly isPlain?: true;
 }
 
 /** What an application says about a user in their token, such as `{ role: 'admin' }`. The values are JSON. */
 export type AppClaims = { readonly [name: string]: unknown };
 
-/** A right to one space, or to every space whose name starts with `prefix`. `write` includes reading. */
+/** A right to one space, or to the spaces whose names `prefix` covers, as it would cover keys. `write` includes reading. */
 export type SpaceRight = {
   readonly mode: 'read' | 'write';
   /** The key prefixes that it covers. Default: all keys. */
@@ -106,19 +108,29 @@ export function permits(grant: Grant, path: Path): boolean {
   return isUnder(writableOf(grant).map(keysPrefix), path);
 }
 
-/** Returns the key prefixes that the grant allows writing. */
-export const writableOf = ({ mode, prefixes, writable = prefixes }: Grant): readonly string[] =>
+/** Returns the rights to write, as the app wrote them. */
+export const writeRightsOf = ({ mode, prefixes, writable = prefixes }: Grant): readonly string[] =>
   mode === 'read' ? [] : writable;
+
+/** Returns the key prefixes that the grant allows writing. */
+export const writableOf = (grant: Grant): readonly string[] => prefixesFor(grant, writeRightsOf(grant));
 
 /** Returns the key prefixes that the grant covers, or null for all keys. */
 export const prefixesOf = (grant: Grant | undefined): Prefixes =>
-  grant === undefined || grant.prefixes.includes('') ? null : grant.prefixes;
+  grant === undefined || grant.prefixes.includes('') ? null : prefixesFor(grant, grant.prefixes);
+
+const prefixesFor = ({ isPlain, user }: Grant, rights: readonly string[]): readonly string[] =>
+  isPlain ? rights : prefixesFrom(rights, user);
+
+/** Whether the prefix may be requested. One that equals a right may, and then selects what that right covers. */
+export const mayRequest = (grant: Grant | undefined, prefix: string): boolean =>
+  holdsAll(prefixesOf(grant), [prefix]) || grant?.prefixes.includes(prefix) === true;
 
 /**
  * Checks that a leaf's grant covers `prefixes`, because members would otherwise refuse the leaf. Throws `NotPermitted`.
  */
 export function checkHeld(grant: Grant | undefined, prefixes: readonly string[]): void {
-  const others = prefixes.filter((prefix) => !holdsAll(prefixesOf(grant), [prefix]));
+  const others = prefixes.filter((prefix) => !mayRequest(grant, prefix));
   if (others.length === 0) return;
   const text = `This leaf's token does not cover the prefix ${JSON.stringify(others[0])}. Ask for one that does.`;
   throw new HearsayError('NotPermitted', text, { prefixes: others, granted: grant?.prefixes });
@@ -152,11 +164,16 @@ export class LeafRights {
     this.#node = node;
   }
 
-  /** Whether the grant covers all path prefixes that the leaf requests. Null requests everything. */
-  covers(interests: readonly Path[] | null): boolean {
-    if (this.#prefixes === null) return true;
-    const prefixes = this.#prefixes;
-    return interests?.every((interest) => interest === SYSTEM || isUnder(prefixes, interest)) ?? false;
+  /**
+   * Returns the covered part of the path prefixes that the leaf requests, or undefined if it must be refused. Null
+   * requests everything. A leaf of 0.6.0 requests its rights as plain prefixes, and gets what they cover.
+   */
+  grantedOf(interests: readonly Path[] | null): readonly Path[] | null | undefined {
+    if (this.grant === null || this.#prefixes === null) return interests;
+    const granted = [...this.#prefixes, SYSTEM];
+    const plain = this.grant.prefixes.map(keysPrefix);
+    if (!interests?.every((interest) => interest === SYSTEM || isUnder(plain, interest))) return undefined;
+    return holdsAll(granted, interests) ? interests : bothOf(interests, granted);
   }
 
   mayRead(path: Path): boolean {

@@ -8,8 +8,8 @@
  */
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { SpaceAccess } from '../protocol/space-preamble.ts';
-import { type Grant, writableOf } from './grants.ts';
-import { eitherOf, holdsAll } from './prefixes.ts';
+import { type Grant, writeRightsOf } from './grants.ts';
+import { coversKey, holdsAll, idPrefixes, prefixesFrom } from './prefixes.ts';
 
 export type { SpaceAccess };
 
@@ -19,7 +19,7 @@ export const NO_ACCESS: SpaceAccess = { read: [], write: [], isFromApp: false };
 export function grantIn(grant: Grant, space: string): Grant | null {
   if (grant.mode === 'admin') return grant;
   const rights = (grant.spaces ?? []).filter(({ name, prefix }) =>
-    prefix === undefined ? space === name : space.startsWith(prefix),
+    prefix === undefined ? space === name : coversKey(prefixesFrom([prefix], grant.user), space),
   );
   if (rights.length === 0) return null;
   const keysOf = (some: typeof rights): readonly string[] => outermost(some.flatMap(({ keys = [''] }) => keys));
@@ -41,16 +41,23 @@ export function grantWith({ spaces: _, ...token }: Grant, name: string, access: 
 
 export const accessOf = (grant: Grant): SpaceAccess => ({
   read: grant.prefixes,
-  write: writableOf(grant),
+  write: writeRightsOf(grant),
   isFromApp: false,
 });
 
-/** Sorts the prefixes, and drops those that another one contains. */
-export const outermost = (prefixes: readonly string[]): readonly string[] => eitherOf(prefixes, []) ?? [''];
+/** Sorts the rights, and drops those that another one contains. */
+export function outermost(rights: readonly string[]): readonly string[] {
+  const kept: string[] = [];
+  for (const right of rights.toSorted()) if (!containsRights(kept, [right])) kept.push(right);
+  return kept;
+}
+
+const containsRights = (outer: readonly string[], inner: readonly string[]): boolean =>
+  inner.every((right) => outer.includes(right) || holdsAll(outer.flatMap(idPrefixes), [right]));
 
 /** Whether `outer` allows all that `inner` does. */
 export const containsAccess = (outer: Omit<SpaceAccess, 'isFromApp'>, inner: Omit<SpaceAccess, 'isFromApp'>): boolean =>
-  holdsAll(outer.read, inner.read) && holdsAll(outer.write, inner.write);
+  containsRights(outer.read, inner.read) && containsRights(outer.write, inner.write);
 
 /** Why a device does not sync a space, although it keeps it. */
 export const HISTORY_LOST = {

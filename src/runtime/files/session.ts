@@ -12,7 +12,7 @@
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import { backoffMs } from '../../core/cluster/backoff.ts';
 import type { Claim } from '../../core/cluster/fair-share.ts';
-import { type Grant, writableOf } from '../../core/cluster/grants.ts';
+import { type Grant, prefixesOf, writableOf } from '../../core/cluster/grants.ts';
 import { checkSpaceName } from '../../core/cluster/space-name.ts';
 import { decodeFileMessage, encodeFileMessage } from '../../core/protocol/file-messages.ts';
 import {
@@ -34,6 +34,7 @@ import type { Node } from '../node/node.ts';
 import { relay } from '../spaces/leaves/relay.ts';
 import type { FileContents } from './contents.ts';
 import type { ContentsFor, FilesInSpaces, FileVisit } from './in-spaces.ts';
+import { coversKey } from '../../core/cluster/prefixes.ts';
 
 /** A connection without a request for this long is closed. One chunk takes 32 s at 16 kbit/s. */
 const SILENCE_MS = 90_000;
@@ -230,9 +231,9 @@ export class FileSession implements FeatureSession {
     const refusal = this.#parts.refusalOf(grant);
     if (refusal !== undefined) throw refusal;
     const isRead = ['hashes', 'read', 'current', 'missing'].includes(request.type);
-    const prefixes = isRead ? grant.prefixes : writableOf(grant);
+    const prefixes = isRead ? prefixesOf(grant) : writableOf(grant);
     const ids = [request, ...(request.type === 'keep' || request.type === 'missing' ? (request.others ?? []) : [])];
-    if (ids.every(({ key }) => prefixes.some((prefix) => key.startsWith(prefix)))) return request;
+    if (ids.every(({ key }) => coversKey(prefixes, key))) return request;
     throw new HearsayError('NotPermitted', "The user's rights are read-only or do not cover the key.");
   }
 }

@@ -13,7 +13,7 @@
  *
  * Invariants: the function is never called in a loop without backoff. A token of another user is never used.
  */
-import { writableOf } from '../../core/cluster/grants.ts';
+import { writeRightsOf } from '../../core/cluster/grants.ts';
 import { decodeUtf8 } from '../../../crdts/encoding/bytes.ts';
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { OrderedStore } from '../../../crdts/ordered/store.ts';
@@ -202,7 +202,7 @@ export class SignIn {
       tokenId: claims?.id ?? null,
       expiresMs: claims?.expiresMs ?? null,
       read: rights?.prefixes ?? [],
-      write: rights === undefined ? [] : writableOf(rights),
+      write: rights === undefined ? [] : writeRightsOf(rights),
     };
   }
 

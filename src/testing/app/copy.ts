@@ -35,6 +35,7 @@ import { UndoCheck } from './undo.ts';
 import { dataOf, isDocument, nameOf, NOTHING } from './values.ts';
 import { Work } from './work.ts';
 import { throughStalls } from '../../platform/system/stalled-waits.ts';
+import { coversKey } from '../../core/cluster/prefixes.ts';
 
 export interface CopyParts {
   readonly space: TestedSpace;
@@ -260,9 +261,7 @@ export class Copy {
     const { start, end } = keyRange('');
     const shown = [...this.tabs.values()].flatMap(({ data }) => [...dataOf(data).keys()]);
     const stored = Array.from(this.#parts.disk()?.read().records(start, end) ?? [], ([each]) => each);
-    const path = [...shown, ...stored].find(
-      (each) => !prefixes.some((prefix) => parsePath(each).key.startsWith(prefix)),
-    );
+    const path = [...shown, ...stored].find((each) => !coversKey(prefixes, parsePath(each).key));
     return path && nameOf(path) + this.space.where;
   }
 }

@@ -36,6 +36,7 @@ import type { TestedSpace } from './tested-space.ts';
 import type { UndoCheck } from './undo.ts';
 import { dataOf, nameOf } from './values.ts';
 import { isRetrying } from '../../platform/system/stalled-waits.ts';
+import { prefixesFrom } from '../../core/cluster/prefixes.ts';
 
 /** The errors with which a correct store may answer a correct app. The user sees them, so no work is lost silently. */
 export const EXPECTED_OF_ACTIONS = [
@@ -133,7 +134,7 @@ export class Device {
 
   readableIn(space: TestedSpace): readonly string[] {
     const { read = [], write = [] } = this.status().signIn ?? {};
-    return space.name === undefined ? [...read, ...write] : space.readableBy(this.user);
+    return space.name === undefined ? prefixesFrom([...read, ...write], this.user) : space.readableBy(this.user);
   }
 
   get process(): Process {

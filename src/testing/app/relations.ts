@@ -26,6 +26,7 @@ import type { Version } from './options.ts';
 import { currentProcess, type Process } from './scheduler.ts';
 import { cascadingOf, isReadable, pathOfField, type RowName, rowNamed, StoredRows } from './stored-rows.ts';
 import { printed } from './values.ts';
+import { coversKey } from '../../core/cluster/prefixes.ts';
 
 /** A stored row that a replica hides, with the reference that leads to no row. */
 export interface Orphan {
@@ -90,7 +91,7 @@ export class RelationCheck {
   /** `prefixes` are the keys that the replica may read. */
   check(prefixes: readonly string[]): void {
     for (const definition of this.#inUse()) {
-      this.#checkReferences(definition, (key) => prefixes.some((prefix) => key.startsWith(prefix)));
+      this.#checkReferences(definition, (key) => coversKey(prefixes, key));
       this.#checkWinners(definition);
       if (this.#hasTrash) this.#checkTrash(definition, this.#stored(prefixes));
     }
@@ -128,7 +129,7 @@ export class RelationCheck {
     const { source } = hubOf(this.#data);
     return new StoredRows(
       (path) => source.entries(path),
-      (key) => prefixes.some((prefix) => key.startsWith(prefix)),
+      (key) => coversKey(prefixes, key),
     );
   }
 

@@ -13,6 +13,7 @@ import { hubOf } from '../../app/live/hub.ts';
 import { hostOf } from '../../../crdts/handles/host-owner.ts';
 import type { Version } from './options.ts';
 import type { WritingOwner } from '../../api/store/space/store-host.ts';
+import { coversKey } from '../../core/cluster/prefixes.ts';
 
 /** The place of a row, which need not exist. */
 export interface RowName {
@@ -68,7 +69,7 @@ export class StoredRows {
     const prefixes = host.context?.observed?.interests ?? [''];
     return new StoredRows(
       (path) => host.entries(path),
-      (key) => prefixes.some((prefix) => key.startsWith(prefix)),
+      (key) => coversKey(prefixes, key),
     );
   }
 

@@ -13,6 +13,7 @@ import { violation } from './laws.ts';
 import { engineOf, Ledger } from './ledger.ts';
 import { dataOf, nameOf, NOTHING } from './values.ts';
 import { ValidationResults, type ValidationResultsParts } from './validation-results.ts';
+import { coversKey, prefixesFrom } from '../../core/cluster/prefixes.ts';
 
 /** A copy of the space, with the key prefixes that it should have. */
 export interface Holding {
@@ -46,7 +47,7 @@ export class TestedSpace {
   }
 
   readableBy(user: string): readonly string[] {
-    return this.isDeleted ? [] : accessFrom(this.rights.get(user)).read;
+    return this.isDeleted ? [] : prefixesFrom(accessFrom(this.rights.get(user)).read, user);
   }
 
   hasAllEvents(copy: Store | Space): boolean {
@@ -68,7 +69,7 @@ export class TestedSpace {
     for (const { name, data: copy, prefixes } of [...members.slice(1), ...devices]) {
       const data = dataOf(copy);
       for (const path of new Set([...expected.keys(), ...data.keys()])) {
-        const isHeld = prefixes.some((prefix) => parsePath(path).key.startsWith(prefix));
+        const isHeld = coversKey(prefixes, parsePath(path).key);
         const [actual, wanted] = [data.get(path) ?? NOTHING, (isHeld ? expected.get(path) : undefined) ?? NOTHING];
         if (actual !== wanted)
           return `${nameOf(path)}${this.where} is ${actual} on ${name}, but should be ${wanted} as on member 1`;

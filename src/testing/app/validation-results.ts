@@ -25,6 +25,7 @@ import { checkDiscard } from './member-deletes.ts';
 import { fallsWithMove } from './moves.ts';
 import { fallsWithAddition } from './stocks.ts';
 import { dataOf, isCounter, isDocument, nameOf } from './values.ts';
+import { coversKey } from '../../core/cluster/prefixes.ts';
 
 /** The outcomes of this many disputed batches are tried in all combinations. */
 const DISPUTED_MAX = 10;
@@ -154,8 +155,7 @@ export class ValidationResults {
     const unsent = batch.writes.filter((write) => !validated.includes(write));
     const isSplit = this.newRights.some(
       ({ user, write }) =>
-        `${batch.author} `.startsWith(`${user} `) &&
-        unsent.some(({ key }) => !write.some((prefix) => key.startsWith(prefix))),
+        `${batch.author} `.startsWith(`${user} `) && unsent.some(({ key }) => !coversKey(write, key)),
     );
     if (isSplit && !validated.some((write) => isAllowed.has(write))) return;
     const missing = batch.writes.find((write) => write.entry.kind === 'live' && !validated.includes(write));

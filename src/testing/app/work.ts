@@ -37,6 +37,7 @@ import type { IsKept } from './options.ts';
 import type { Orphan } from './relations.ts';
 import { isCounter, isDocument, nameOf, NOTHING, stockChangeOf, textOfBody } from './values.ts';
 import type { ValidationResults } from './validation-results.ts';
+import { coversKey } from '../../core/cluster/prefixes.ts';
 
 interface Item {
   readonly key: string;
@@ -141,8 +142,7 @@ export class Work {
   checkDeletedRows(ledger: Ledger): void {
     // A device that loses the right to read a row never gets its delete.
     const rights = this.#results.newRights.filter(({ user }) => `${this.#user} `.startsWith(`${user} `));
-    const wasEvicted = ({ key }: Write): boolean =>
-      rights.some(({ read }) => !read.some((prefix) => key.startsWith(prefix)));
+    const wasEvicted = ({ key }: Write): boolean => rights.some(({ read }) => !coversKey(read, key));
     for (const write of this.#batches.flatMap(({ writes }) => writes)) {
       if (!isHiddenByDelete(ledger, write) || this.#isListedAsUnsavedOrExempt(write)) continue;
       if (!wasEvicted(write))

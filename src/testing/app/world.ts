@@ -41,6 +41,7 @@ import { checkStocks } from './stocks.ts';
 import type { Step } from './story.ts';
 import { type Holding, TestedSpace } from './tested-space.ts';
 import { dataOf, printed } from './values.ts';
+import { prefixesFrom } from '../../core/cluster/prefixes.ts';
 
 /** How long a step waits for a device to sync. It covers the longest pause between two dials. */
 const SYNC_MS = 15_000;
@@ -509,7 +510,11 @@ export class World {
     const right = this.#app.spaces.get(name)?.get(user)?.[index];
     const couldRead = space.readableBy(user).length > 0;
     space.rights.set(user, right);
-    space.results.newRights.push({ user, write: accessFrom(right).write, read: space.readableBy(user) });
+    space.results.newRights.push({
+      user,
+      write: prefixesFrom(accessFrom(right).write, user),
+      read: space.readableBy(user),
+    });
     const isLost = space.readableBy(user).length === 0;
     this.#note(`${user} gets ${isLost ? 'no right' : `the right ${printed(right)}`} in ${name}`, 'changes of rights');
     for (const device of couldRead && isLost ? this.#devicesOf(user) : []) {
@@ -530,7 +535,7 @@ export class World {
     this.#rights.set(user, rights);
     const write = this.#app.space === undefined ? (rights.write ?? []) : [];
     const read = this.#app.space === undefined ? [...(rights.read ?? []), ...write] : [];
-    this.#spaces[0]?.results.newRights.push({ user, write, read });
+    this.#spaces[0]?.results.newRights.push({ user, write: prefixesFrom(write, user), read: prefixesFrom(read, user) });
     if (isRevoked) await this.#administer((store) => store.revokeUser(user));
     for (const { process, store } of this.#devicesOf(user)) await process.run(() => store.renewToken());
   }

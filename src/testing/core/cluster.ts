@@ -464,5 +464,5 @@ function provenBy({ core, role, index, grant, granted, isEphemeral }: SimulatedN
   const { node } = core as ReplicaCore;
   if (role === 'member') return { node, role };
   const id = (isEphemeral ? 0 : index).toString(16).padStart(16, '0');
-  return { node, role, grant: grant ?? { id, mode: 'write', prefixes: [...granted], expiresMs: null } };
+  return { node, role, grant: grant ?? { id, mode: 'write', prefixes: [...granted], expiresMs: null, isPlain: true } };
 }

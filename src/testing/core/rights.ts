@@ -53,7 +53,14 @@ export class Rights {
     const processes = this.#processes;
     if (node.role !== 'leaf' || node.isEphemeral || processes.isPaused(node)) return false;
     const id = node.index.toString(16).padStart(16, '0');
-    const grant: Grant = { id, mode: 'write', prefixes: [...write, ...read], writable: write, expiresMs: null };
+    const grant: Grant = {
+      id,
+      mode: 'write',
+      prefixes: [...write, ...read],
+      writable: write,
+      expiresMs: null,
+      isPlain: true,
+    };
     this.changed.add(node);
     node.grant = grant;
     node.interests = bothOf(node.asked, prefixesOf(grant));

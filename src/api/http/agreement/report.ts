@@ -18,6 +18,7 @@ import { visibleFeeds } from '../feeds/access.ts';
 import type { Call } from '../route.ts';
 import { coversSpace } from '../server/callers.ts';
 import { BOOLEAN, COUNT, ID, list, object, oneOf, orNull, table, TEXT } from '../schema.ts';
+import { coversKey } from '../../../core/cluster/prefixes.ts';
 
 const JOB_COUNTS = { delayed: COUNT, ready: COUNT, claimed: COUNT, dead: COUNT };
 
@@ -57,7 +58,7 @@ export function reportOf(
 ): AgreementReport | undefined {
   const report = role === 'member' ? store.agreement?.status() : undefined;
   if (report === undefined || prefixes === null) return report;
-  const isCovered = ({ name }: { name: string }): boolean => prefixes.some((prefix) => name.startsWith(prefix));
+  const isCovered = ({ name }: { name: string }): boolean => coversKey(prefixes, name);
   return { ...report, leases: report.leases.filter(isCovered), queues: report.queues.filter(isCovered) };
 }
 

@@ -12,6 +12,9 @@ import { invalidRequest, type Parameters, type Query } from '../request.ts';
 import type { Call } from '../route.ts';
 import { BOOLEAN, integer, TEXT } from '../schema.ts';
 import { type Address, elementOf, isSet, placeAt, type SetType } from './values.ts';
+import { bothOf } from '../../../core/cluster/prefixes.ts';
+import { keysPrefix } from '../../../../crdts/encoding/path.ts';
+import { type ListedThing, type ThingPage } from '../../../core/inspect/reports.ts';
 
 const ITEMS_DEFAULT = 100;
 const ITEMS_MAX = 1_000;
@@ -43,20 +46,38 @@ export interface Page {
 type Asking = Pick<Call, 'store' | 'query' | 'signal'>;
 
 /** Items are `{ key, type, kinds?, value?, records?, bytes?, isMore? }`, one for each type under a key. */
-export async function listKeys({ store, query, signal }: Asking): Promise<Page> {
-  const range = { ...rangeOf(query), after: query.text('after'), signal: signal() };
-  const { items, next } = await store.inspect().list({
-    prefix: query.text('prefix'),
-    ...range,
-    hasValues: query.flag('values'),
-    hasSizes: query.flag('sizes'),
-  });
+export async function listKeys(asking: Asking & Pick<Call, 'caller'>): Promise<Page> {
+  const { store } = asking;
+  const { items, next } = await readableKeys(asking);
   const listed = items.map(({ name, ...thing }) => ({
     key: name,
     ...inJson(thing),
     ...kindsField(() => store.key(name), thing.type),
   }));
   return { items: listed, next };
+}
+
+/** A right is listed prefix by prefix. Filtering one page would reveal another user's key in its `next`. */
+async function readableKeys({ store, caller, query, signal }: Asking & Pick<Call, 'caller'>): Promise<ThingPage> {
+  const { limit, reverse } = rangeOf(query);
+  const options = {
+    reverse,
+    after: query.text('after'),
+    signal: signal(),
+    hasValues: query.flag('values'),
+    hasSizes: query.flag('sizes'),
+  };
+  const readable = bothOf([query.text('prefix') ?? ''], caller.prefixes) ?? [''];
+  const prefixes = readable.toSorted((a, b) => (keysPrefix(a) < keysPrefix(b) === reverse ? 1 : -1));
+  const items: ListedThing[] = [];
+  for (const prefix of prefixes) {
+    const room = limit - new Set(items.map(({ name }) => name)).size;
+    if (room === 0) return { items, next: items.at(-1)?.name ?? null };
+    const page = await store.inspect().list({ ...options, prefix, limit: room });
+    items.push(...page.items);
+    if (page.next !== null) return { items, next: page.next };
+  }
+  return { items, next: null };
 }
 
 /** A map's items are `{ field, type, value? }`, one for each type under a field. A set's items are its elements. */

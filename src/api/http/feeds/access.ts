@@ -12,6 +12,7 @@ import { runningNodeOf } from '../../types/running-node.ts';
 import type { Call, Caller } from '../route.ts';
 import { checkKey } from '../server/callers.ts';
 import type { TokenRefusal } from './sessions.ts';
+import { holdsAll } from '../../../core/cluster/prefixes.ts';
 
 /** Throws `NotPermitted` for a user token or on a leaf, and `StorageReadOnly` for a directory. */
 export function feedsOf({ store, caller }: Call): FeedGateway & FeedsOperator {
@@ -39,7 +40,7 @@ export function checkScope(caller: Caller, { spaces, prefix = '' }: FeedScope | 
 /** Returns the feeds whose key prefixes the caller may read. */
 export function visibleFeeds({ store, caller }: Call): FeedStatus[] {
   const all = isUser(caller) ? [] : (runningNodeOf(store)?.feeds?.list() ?? []);
-  return all.filter(({ prefix }) => caller.prefixes?.some((each) => prefix.startsWith(each)) ?? true);
+  return all.filter(({ prefix }) => holdsAll(caller.prefixes, [prefix]));
 }
 
 /** Returns a check that a session repeats, because its token may expire or be revoked after this request. */

@@ -169,6 +169,7 @@ export const KEY_ROUTES: readonly Route[] = [
   {
     method: 'GET',
     path: '/v1/keys',
+    filtersKeys: true,
     /**
      * Keys are in UTF-8 order, and `limit` counts keys. With `values`, the page ends early at 1 MiB. With `sizes`,
      * `bytes` is approximate, and `isMore` means that counting stopped.
@@ -325,6 +326,7 @@ export const KEY_ROUTES: readonly Route[] = [
   {
     method: 'GET',
     path: '/v1/watch',
+    filtersKeys: true,
     /**
      * See [watching changes](docs/backend/HTTP-API.md#watching-changes), also for the same stream over a WebSocket.
      */
@@ -568,11 +570,11 @@ function planDelete(writer: Writer, call: Call): () => Change {
   return call.query.flag('row') ? writer.removeRow(addressOf(call), type) : writer.remove(addressOf(call), type);
 }
 
-function watch({ store, query, headers, signal }: Call): Answer {
+function watch({ store, caller, query, headers, signal }: Call): Answer {
   // The header wins: a browser that reconnects repeats the original URL and sends its position in the header.
   const since = headers['last-event-id']?.toString() ?? query.text('since');
   const options = { signal: signal(), ...(since !== undefined && { since }) };
-  return { events: watchEvents(store, query.text('prefix') ?? '', options) };
+  return { events: watchEvents(store, query.text('prefix') ?? '', options, caller.prefixes) };
 }
 
 function notFound(address: Address, type?: AskedType): HearsayError {

@@ -1,5 +1,5 @@
 /** The route that lists connected leaves. A member may have thousands, so the node does the searching and paging. */
-import { type Grant, writableOf } from '../../../core/cluster/grants.ts';
+import { type Grant, writeRightsOf } from '../../../core/cluster/grants.ts';
 import type { ConnectedLeaf, LeafPage } from '../../types/responses.ts';
 import { type RunningNode, runningNodeOf } from '../../types/running-node.ts';
 import { connectedLeaves, type LeafLinks } from '../data/connected-leaves.ts';
@@ -156,4 +156,4 @@ function leafOf(links: LeafLinks, tokenNames: ReadonlyMap<string, string>): Conn
 
 /** Without a token, a leaf may write everything. */
 const rightsOf = (grant: Grant | null): { prefixes: readonly string[]; writable: readonly string[] } =>
-  grant === null ? { prefixes: [''], writable: [''] } : { prefixes: grant.prefixes, writable: writableOf(grant) };
+  grant === null ? { prefixes: [''], writable: [''] } : { prefixes: grant.prefixes, writable: writeRightsOf(grant) };

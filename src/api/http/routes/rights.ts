@@ -1,6 +1,6 @@
 /** The routes that tell a caller what it may do. */
 import { TOKEN_MODES } from '../../../platform/auth/token.ts';
-import { writableOf } from '../../../core/cluster/grants.ts';
+import { writeRightsOf } from '../../../core/cluster/grants.ts';
 import { type Caller, json, type Route } from '../route.ts';
 import { list, NUMBER, object, oneOf, orNull, TEXT } from '../schema.ts';
 
@@ -17,11 +17,11 @@ const RIGHTS = object(
 
 function rightsOf({ mode, prefixes, token }: Caller): object {
   if (token === null) return { mode, prefixes, writable: null, token };
-  const writable = writableOf(token);
+  const writable = writeRightsOf(token);
   const { id, expiresMs, spaces } = token;
   return {
     mode,
-    prefixes,
+    prefixes: prefixes && token.prefixes,
     writable: writable.includes('') ? null : writable,
     ...(spaces && { spaces }),
     token: { id, expiresMs },

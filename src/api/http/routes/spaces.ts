@@ -1,7 +1,7 @@
 /** Routes about named spaces, and the copy of each data route that runs inside one. */
 import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { encodeUtf8 } from '../../../../crdts/encoding/bytes.ts';
-import type { SpaceRight } from '../../../core/cluster/grants.ts';
+import { type Grant } from '../../../core/cluster/grants.ts';
 import { COPIES_MAX, type CopyCount } from '../../../core/protocol/spaces.ts';
 import type { NamesPage } from '../../../core/spaces/operations.ts';
 import { type SpacesSummary, summarize } from '../../../core/spaces/summary.ts';
@@ -26,6 +26,8 @@ import {
   table,
   TEXT,
 } from '../schema.ts';
+import { bothOf, prefixesFrom } from '../../../core/cluster/prefixes.ts';
+import { KEY_END } from '../../../../crdts/encoding/path.ts';
 
 /** Returns the route as it is served under `/v1/spaces/{name}/`. The pipeline gives its handler that space as the store. */
 export function inSpace(route: Route): Route {
@@ -276,7 +278,7 @@ async function listSpaces(call: Call): Promise<NamesPage> {
   const limit = query.number('limit') ?? LIMIT.default;
   if (caller.mode === 'admin') return spaces.list({ prefix, after, limit });
   const names: string[] = [];
-  for (const { start, isExact } of rangesOf(caller.token?.spaces ?? [], prefix)) {
+  for (const { start, isExact } of rangesOf(caller.token ?? {}, prefix)) {
     if (byBytes(start, after) <= 0 && (isExact || !after.startsWith(start))) continue;
     if (names.length === limit) return { names, next: names.at(-1) ?? null };
     const page = await spaces.list({ prefix: start, after, limit: isExact ? 1 : limit - names.length });
@@ -293,15 +295,15 @@ interface NameRange {
 }
 
 /** Returns the names that the rights cover under `prefix`, as sorted ranges that do not overlap. */
-function rangesOf(rights: readonly SpaceRight[], prefix: string): NameRange[] {
-  const sorted = rights
-    .map((right) => ({ start: right.prefix ?? right.name, isExact: right.prefix === undefined }))
-    .map((range) => (!range.isExact && prefix.startsWith(range.start) ? { ...range, start: prefix } : range))
-    .filter(({ start }) => start.startsWith(prefix))
-    .toSorted((a, b) => byBytes(a.start, b.start) || Number(a.isExact) - Number(b.isExact));
-  const contains = (outer: NameRange, { start }: NameRange): boolean =>
-    outer.isExact ? start === outer.start : start.startsWith(outer.start);
-  return sorted.filter((range, i) => !sorted.slice(0, i).some((earlier) => contains(earlier, range)));
+function rangesOf({ spaces = [], user }: Partial<Grant>, prefix: string): NameRange[] {
+  const covered = spaces.flatMap((right) =>
+    right.prefix === undefined ? right.name + KEY_END : prefixesFrom([right.prefix], user),
+  );
+  return (bothOf(covered, [prefix]) ?? [''])
+    .map((each) =>
+      each.endsWith(KEY_END) ? { start: each.slice(0, -1), isExact: true } : { start: each, isExact: false },
+    )
+    .toSorted((a, b) => byBytes(a.start, b.start));
 }
 
 const byBytes = (a: string, b: string): number => Buffer.compare(encodeUtf8(a), encodeUtf8(b));

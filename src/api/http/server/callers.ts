@@ -16,7 +16,7 @@ import type { IncomingMessage } from 'node:http';
 import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { refusalOf, type TokenCheck } from '../../../platform/auth/issuer.ts';
 import type { TokenClaims } from '../../../platform/auth/token.ts';
-import { writableOf } from '../../../core/cluster/grants.ts';
+import { mayRequest, prefixesOf, writableOf, writeRightsOf } from '../../../core/cluster/grants.ts';
 import { grantIn } from '../../../core/cluster/space-grants.ts';
 import type { Keyring } from '../../../runtime/keys/keyring.ts';
 import { isOnThisMachine } from '../../../platform/auth/owner.ts';
@@ -24,6 +24,8 @@ import { isForeignPage, isOwnHost, isProxied, originOf } from './browsers.ts';
 import type { OwnerToken } from './owner-token.ts';
 import type { Query } from '../request.ts';
 import { type Caller, type Needs, NEEDS, type Route } from '../route.ts';
+import { coversKey, holdsAll } from '../../../core/cluster/prefixes.ts';
+import { KEY_END } from '../../../../crdts/encoding/path.ts';
 
 /** Verifies this cluster's tokens and knows which ones are revoked. */
 export interface Authority {
@@ -102,7 +104,7 @@ function callerWith(text: string, authority: Authority | null): Caller {
 
 export const callerAs = (token: TokenClaims): Caller => ({
   mode: token.mode,
-  prefixes: token.prefixes.includes('') ? null : token.prefixes,
+  prefixes: prefixesOf(token),
   token,
 });
 
@@ -151,16 +153,22 @@ export function checkPrefix(caller: Caller, route: Route, part: string, query: Q
   if (caller.token === null || scope === 'spaces' || route.isUserExport) return;
   const isOfPrefix = known?.['prefix'] !== undefined;
   const key = path.endsWith('/{key}') ? part : isOfPrefix ? (query.text('prefix') ?? '') : undefined;
-  if (key !== undefined) checkKey(caller, key, needs === 'write', isOfPrefix);
+  if (key === undefined || (route.filtersKeys && mayRequest(caller.token, key))) return;
+  checkKey(caller, key, needs === 'write', isOfPrefix && !(known?.['exact'] && query.flag('exact')));
 }
 
 /** Throws `NotPermitted` unless the caller's prefixes allow reading the key, or writing it. */
 export function checkKey(caller: Caller, key: string, isWrite: boolean, isOfPrefix = false): void {
-  const prefixes = isWrite && caller.token !== null ? writableOf(caller.token) : caller.prefixes;
-  if (prefixes === null || prefixes.some((prefix) => key.startsWith(prefix))) return;
-  const text = `The caller may ${isWrite ? 'write' : 'read'} only keys that begin with ${prefixes.map((prefix) => JSON.stringify(prefix)).join(', ')}. Use such a ${isOfPrefix ? 'prefix' : 'key'}.`;
-  throw new HearsayError('NotPermitted', text, { prefixes });
+  const { token } = caller;
+  if (token === null) return;
+  const prefixes = isWrite ? writableOf(token) : (caller.prefixes ?? ['']);
+  if (isOfPrefix ? holdsAll(prefixes, [key]) : coversKey(prefixes, key)) return;
+  const quoted = (isExact: boolean): string =>
+    prefixes
+      .flatMap((each) => (each.endsWith(KEY_END) === isExact ? JSON.stringify(isExact ? each.slice(0, -1) : each) : []))
+      .join(', ');
+  const text = `The caller may ${isWrite ? 'write' : 'read'} only ${quoted(true) && `${quoted(true)} and `}keys that begin with ${quoted(false)}. Use such a ${isOfPrefix ? 'prefix' : 'key'}.`;
+  throw new HearsayError('NotPermitted', text, { prefixes: isWrite ? writeRightsOf(token) : token.prefixes });
 }
 
-export const mayRead = ({ prefixes }: Caller, key: string): boolean =>
-  prefixes === null || prefixes.some((prefix) => key.startsWith(prefix));
+export const mayRead = ({ prefixes }: Caller, key: string): boolean => coversKey(prefixes, key);

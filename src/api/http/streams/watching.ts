@@ -13,19 +13,36 @@ import type { ListingBegins, ListingEnds, WatchChange, WatchItem } from '../../t
 import type { ApiStore, ApiWatchOptions } from '../../types/api-store.ts';
 import { type Json, toJson } from '../json.ts';
 import { POSITION, type ServerEvent } from '../route.ts';
+import { coversKey, holdsAll, type Prefixes } from '../../../core/cluster/prefixes.ts';
 
 /** Ends when the signal is aborted. Errors from starting the store's watch are thrown immediately, before iteration. */
-export function watchEvents(store: ApiStore, prefix: string, options: ApiWatchOptions): AsyncIterable<ServerEvent> {
+export function watchEvents(
+  store: ApiStore,
+  prefix: string,
+  options: ApiWatchOptions,
+  readable: Prefixes = null,
+): AsyncIterable<ServerEvent> {
   const items = store.watch(prefix, options);
-  return eventsOf(items, options.since === undefined ? items.clock : undefined);
+  return eventsOf(
+    items,
+    options.since === undefined ? items.clock : undefined,
+    holdsAll(readable, [prefix]) ? null : readable,
+  );
 }
 
 /**
  * `begin` is the start of a watch without `since`. It lets a client resume if it disconnects before the first change.
  */
-async function* eventsOf(items: AsyncIterable<WatchItem>, begin: string | undefined): AsyncGenerator<ServerEvent> {
+async function* eventsOf(
+  items: AsyncIterable<WatchItem>,
+  begin: string | undefined,
+  readable: Prefixes,
+): AsyncGenerator<ServerEvent> {
   if (begin !== undefined) yield { event: POSITION, data: {}, id: begin };
-  for await (const item of items) yield isMark(item) ? { event: item.type, data: {}, id: item.clock } : eventOf(item);
+  for await (const item of items) {
+    if (isMark(item)) yield { event: item.type, data: {}, id: item.clock };
+    else if (readable === null || coversKey(readable, item.key)) yield eventOf(item);
+  }
 }
 
 /** Uses lazy getters, because a stream that finds the frame in the cache does not need the data. */

@@ -1,7 +1,6 @@
 /** The commands for keys of any type. */
 import { endOfPrefix, keyPrefix, keyPrefixOf, keysPrefix, nameAt, type Path } from '../../../../crdts/encoding/path.ts';
-import { bothOf } from '../../../core/cluster/prefixes.ts';
-import { outermost } from '../../../core/cluster/space-grants.ts';
+import { bothOf, eitherOf } from '../../../core/cluster/prefixes.ts';
 import type { Catalog } from '../../../core/schema/catalog.ts';
 import { Key } from '../data/key.ts';
 import type { Transaction } from '../data/transaction.ts';
@@ -19,7 +18,7 @@ export function* keysUnder(
   after: string | undefined,
 ): Generator<readonly [string, Path]> {
   let from = after === undefined ? '' : endOfPrefix(keyPrefix(after));
-  for (const start of outermost(prefixes).map(keysPrefix).sort()) {
+  for (const start of (eitherOf(prefixes, []) ?? ['']).map(keysPrefix).sort()) {
     for (;;) {
       const [record] = transaction.scan(from > start ? from : start, endOfPrefix(start));
       if (record === undefined) break;

@@ -8,7 +8,7 @@
  * Its *tally* counts the user's work in the space that is on no member (src/api/store/device/tally.ts).
  */
 import { HearsayError, hasCode } from '../../../../crdts/errors/error.ts';
-import { type Grant, writableOf } from '../../../core/cluster/grants.ts';
+import { type Grant, writeRightsOf } from '../../../core/cluster/grants.ts';
 import { spaceDeleted } from '../../../core/cluster/space-name.ts';
 import type { Storage } from '../../../platform/storage/contract.ts';
 import type { SignIn } from '../../../runtime/leaves/sign-in.ts';
@@ -155,7 +155,7 @@ export class ConnectedSpace implements Loaded, SharedCopy {
     return {
       status: () => {
         const grant = this.#grant;
-        const rights = grant && { read: grant.prefixes, write: writableOf(grant) };
+        const rights = grant && { read: grant.prefixes, write: writeRightsOf(grant) };
         return {
           ...(this.#signIn && { signIn: { ...this.#signIn.status, ...rights } }),
           listening: null,

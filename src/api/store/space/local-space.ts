@@ -44,6 +44,7 @@ import type { Watch } from './watch.ts';
 import type { WatchOptions } from '../../types/data.ts';
 import { type Held, Watches } from './watches.ts';
 import type { Reclaimed, ReclaimOptions } from '../../types/stock.ts';
+import { coversKey } from '../../../core/cluster/prefixes.ts';
 
 export interface SpaceParts extends Pick<ReplicaOptions, 'founding' | 'space' | 'grant'> {
   readonly config: Config;
@@ -229,7 +230,8 @@ export class LocalSpace implements SpaceBackend {
     checkWait({ timeoutMs, signal });
     checkScope(scope);
     const interests = this.replica.interests;
-    if (interests !== null && !interests.some((prefix) => key.startsWith(prefix))) {
+    // The prefix `user:1` may be a right, of which a leaf holds the key and what is under it.
+    if (!coversKey(interests, key)) {
       const text = 'This leaf does not hold that key. Ask a member, or call hold() with a prefix of the key.';
       throw new HearsayError('OutsideInterests', text, { key, interests });
     }

@@ -20,6 +20,7 @@ import { onRights, rightsOf } from '../../live/rights.ts';
 import { hostOf } from '../../../../crdts/handles/host-owner.ts';
 import type { Source } from '../../live/source.ts';
 import type { Table } from '../reading/table.ts';
+import { coversKey } from '../../../core/cluster/prefixes.ts';
 
 /**
  * The most titles per collection, and the most characters per title. Each new title rewrites all titles of its
@@ -102,7 +103,7 @@ export class KeptTitles {
     const { definition, hub } = this.#table;
     const { store } = hub.source;
     const prefixes = (store.status().local?.state ?? 'held') === 'held' ? (rightsOf(store)?.read ?? ['']) : [];
-    return (id) => prefixes.some((prefix) => `${definition.name}/${id}`.startsWith(prefix));
+    return (id) => coversKey(prefixes, `${definition.name}/${id}`);
   }
 
   #stored(): Map<string, string> {

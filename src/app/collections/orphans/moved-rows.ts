@@ -24,6 +24,7 @@ import { hostOf } from '../../../../crdts/handles/host-owner.ts';
 import type { Table } from '../reading/table.ts';
 import { copyOfRow, type PartsOf } from './row-copy.ts';
 import { UndoneMoves } from './undone-moves.ts';
+import { coversKey } from '../../../core/cluster/prefixes.ts';
 
 /**
  * The limits on the copies of one collection. A row that is moved beyond them gets no copy, or an incomplete one.
@@ -115,8 +116,7 @@ export class MovedRows {
       sync === 'in sync' && leaf?.onlyHere === 0 && !needed.has(key) && Math.abs(Date.now() - atMs) >= SWEEP_MS;
     const readable = (local?.state ?? 'held') === 'held' ? (rightsOf(hub.source.store)?.read ?? ['']) : [];
     const isForbidden = (copy: StoredCopy): boolean =>
-      !readable.includes('') &&
-      copyIn(copy).records.some(({ key }) => !readable.some((prefix) => key.startsWith(prefix)));
+      !readable.includes('') && copyIn(copy).records.some(({ key }) => !coversKey(readable, key));
     const ended = copies.filter((copy) => isOver(copy) || isForbidden(copy));
     if (ended.length > 0) await copiesIn(this.#refusals).change(ended);
   }

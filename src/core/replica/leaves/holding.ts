@@ -27,7 +27,7 @@
 import type { Dot } from '../../../../crdts/causality/dot.ts';
 import type { Engine } from '../../../../crdts/engine/engine.ts';
 import { HearsayError } from '../../../../crdts/errors/error.ts';
-import { endOfPrefix, keyRange, type Path, SYSTEM } from '../../../../crdts/encoding/path.ts';
+import { endOfPrefix, KEY_END, keyRange, type Path, SYSTEM } from '../../../../crdts/encoding/path.ts';
 import { EMPTY_RECORD } from '../../../../crdts/records/record.ts';
 import { decodeValue, encodeValue } from '../../../../crdts/types/register.ts';
 import type { Value } from '../../../../crdts/encoding/value.ts';
@@ -177,8 +177,10 @@ export class Holding {
       return this.#reconnect();
     }
     const held = holdsAll(before, wanted) ? before : eitherOf(before, wanted);
-    if (held !== null && held.length > PREFIXES_MAX) {
-      const text = `The leaf would hold ${held.length} prefixes, including those awaiting eviction. The limit is ${PREFIXES_MAX}. Hold fewer, sync with a member, then add the rest.`;
+    // A right such as `user:1` stands for three prefixes, and counts as one.
+    const count = held === null ? 0 : held.length - 2 * held.filter((prefix) => prefix.endsWith(KEY_END)).length;
+    if (count > PREFIXES_MAX) {
+      const text = `The leaf would hold ${count} prefixes, including those awaiting eviction. The limit is ${PREFIXES_MAX}. Hold fewer, sync with a member, then add the rest.`;
       throw new HearsayError('TooManyPrefixes', text, { limit: PREFIXES_MAX });
     }
     if (held !== before) this.#widen(held);

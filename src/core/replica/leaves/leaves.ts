@@ -49,7 +49,9 @@ export class Leaves {
     if (link.info?.role !== 'leaf') return null;
     link.rights = new LeafRights(link.info.node, link.proven?.grant ?? null, this.#parts.core.identity);
     link.clockLimits = LEAF_CLOCK_LIMITS;
-    if (!link.rights.covers(link.info.interests)) return OUTSIDE_GRANT;
+    const interests = link.rights.grantedOf(link.info.interests);
+    if (interests === undefined) return OUTSIDE_GRANT;
+    link.info = { ...link.info, interests };
     return this.#isRevoked(link) ? REVOCATION : null;
   }
 

@@ -37,8 +37,11 @@ import type { Links } from './links.ts';
 import type { Reach } from '../leaves/reach.ts';
 import type { Liveness } from '../members/liveness.ts';
 
-/** Prefixes in a leaf's hello: 100 plus that of the system records. Every outgoing path is checked against each. */
-const INTERESTS_MAX = 101;
+/**
+ * Prefixes in a leaf's hello: three for each of 100 rights, plus that of the system records. Every outgoing path is
+ * checked against each.
+ */
+const INTERESTS_MAX = 301;
 /** Two live links with the same node id for this many heartbeats indicate a running copy of that node's directory. */
 const CLONE_HEARTBEATS = 3;
 

@@ -9,8 +9,8 @@ import type { Path } from '../../../../crdts/encoding/path.ts';
 
 /** A leaf has one item, and one more for each time that it has added prefixes since it was last in sync. */
 export const SEEN_ITEMS_MAX = 64;
-/** A leaf holds up to 100 prefixes, and its token may divide them by 100 more. */
-const PREFIXES_MAX = 200;
+/** A leaf holds up to 300 prefixes, three for each right, and its token may divide them by 300 more. */
+const PREFIXES_MAX = 600;
 
 export interface SeenUnder {
   readonly prefixes: readonly Path[];

@@ -24,6 +24,7 @@ import { isTokenError, Members } from './members.ts';
 import type { LeafConnectivity } from './members.ts';
 import { rangeKeyOf, Views } from './views.ts';
 import type { ViewStorage } from './views.ts';
+import { prefixesFrom } from '../../../core/cluster/prefixes.ts';
 
 /** How long one try waits for a connection. */
 const CONNECT_MS = 1_000;
@@ -169,7 +170,7 @@ export class LeafGateway implements Gateway {
     if (status.state.startsWith('clos')) this.#close();
     this.#members.update(status);
     // The list is empty if the store has never had a token.
-    const readable = status.signIn?.read.length ? status.signIn.read : [''];
+    const readable = status.signIn?.read.length ? prefixesFrom(status.signIn.read, status.signIn.user) : [''];
     const prefixes = /^(NotPermitted|SpaceDeleted)$/.test(status.space?.refusal?.code ?? '') ? [] : readable;
     if (JSON.stringify(prefixes) === this.#rights) return;
     this.#rights = JSON.stringify(prefixes);

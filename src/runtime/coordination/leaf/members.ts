@@ -27,6 +27,7 @@ export interface LeafConnectivity {
     readonly isNeeded: boolean;
     readonly reason: string | null;
     readonly tokenId: string | null;
+    readonly user?: string | null;
     readonly read: readonly string[];
   };
 }

@@ -12,6 +12,7 @@ import { TABLE_BYTES_MAX } from '../../../core/protocol/agreement.ts';
 import type { AgreedRow, RowRange, ViewedRows } from '../../../core/protocol/agreement.ts';
 import { idleTimers } from '../../../platform/system/timers.ts';
 import type { Timers } from '../../../platform/system/timers.ts';
+import { coversKey } from '../../../core/cluster/prefixes.ts';
 
 /** Beyond either limit, the ranges with the oldest revisions are dropped, unless they are in use. */
 export const RANGES_MAX = 2_000;
@@ -61,7 +62,9 @@ export class Views {
 
   /** Whether the range can hold a readable row. */
   permits({ name, isPrefix }: RowRange): boolean {
-    return this.#prefixes.some((prefix) => name.startsWith(prefix) || (isPrefix === true && prefix.startsWith(name)));
+    return (
+      coversKey(this.#prefixes, name) || (isPrefix === true && this.#prefixes.some((each) => each.startsWith(name)))
+    );
   }
 
   /** Removes the rows outside of `prefixes`, also from the storage. */

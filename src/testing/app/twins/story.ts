@@ -10,6 +10,7 @@ import type { IssueOptions } from '../../../platform/auth/issuer.ts';
 import { accessFrom, type Authorization } from '../../../runtime/spaces/rights/authorize.ts';
 import { Random } from '../../kit/random.ts';
 import type { App, Version } from '../options.ts';
+import { coversKey, holdsAll, prefixesFrom } from '../../../core/cluster/prefixes.ts';
 
 export type Phase = 'early' | 'late' | 'outage' | 'mistake' | 'return';
 
@@ -62,7 +63,7 @@ export interface Role {
 const PAUSES_MS = [1, 2, 10, 30, 100, 400, 1_500];
 
 export const isUnder = (key: string, prefixes: readonly string[]): boolean =>
-  prefixes.some((prefix) => key.startsWith(prefix));
+  coversKey(prefixes, key) || holdsAll(prefixes, [key]);
 
 /** The spaces that the app works in. */
 export const spacesOf = ({ spaces }: App): (string | undefined)[] =>
@@ -128,9 +129,10 @@ export function rolesOf(app: App, seed: number): Role[] {
   return shuffled([...app.users], random).map(([user, tokens]) => {
     const token = oneOf(tokens);
     const answers = new Map(Array.from(app.spaces, ([name, rights]) => [name, oneOf(rights.get(user) ?? [null])]));
-    const all = spacesOf(app).map(
-      (name) => [name, accessFrom(answers.get(name ?? '') ?? answerOf(app, token))] as const,
-    );
+    const all = spacesOf(app).map((name) => {
+      const { read, write, isFromApp } = accessFrom(answers.get(name ?? '') ?? answerOf(app, token));
+      return [name, { read: prefixesFrom(read, user), write: prefixesFrom(write, user), isFromApp }] as const;
+    });
     const access = new Map(all.filter(([, { read }]) => read.length > 0));
     let isKeeper = false;
     for (const [name, { write }] of access) {

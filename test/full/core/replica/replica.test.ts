@@ -591,9 +591,9 @@ describe('a replica', () => {
     expect(() => world.node('l', { store, role: 'member' })).toThrow(expect.objectContaining({ code: 'RoleChanged' }));
     expect(world.node('l', { store, role: 'leaf' }).replica.interests).toEqual(['a']);
     expect(world.node('l', { store, role: 'leaf', interests: ['b'] }).replica.interests).toEqual(['b']);
-    const grant = { id: '00c0ffee00c0ffee', mode: 'write', prefixes: ['c'], expiresMs: null } as const;
+    const grant = { id: '00c0ffee00c0ffee', mode: 'write', prefixes: ['c/'], expiresMs: null } as const;
     expect(world.node('l', { store, role: 'leaf', grant }).replica.interests).toEqual([]);
-    expect(world.node('l', { store, role: 'leaf', grant, interests: ['c'] }).replica.interests).toEqual(['c']);
+    expect(world.node('l', { store, role: 'leaf', grant, interests: ['c/'] }).replica.interests).toEqual(['c/']);
   });
 
   it('[LEAF] holds and offers only its prefixes, and refuses writes outside them', () => {

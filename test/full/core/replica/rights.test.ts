@@ -13,7 +13,14 @@ import { type WireNode, World } from '../../../support/replicas/wire.ts';
 /** A letter is a prefix. */
 function grantOf(write: string, read = ''): Grant {
   const writable = write.split('');
-  return { id: 'aa'.repeat(8), mode: 'write', prefixes: (write + read).split(''), writable, expiresMs: null };
+  return {
+    id: 'aa'.repeat(8),
+    mode: 'write',
+    prefixes: (write + read).split(''),
+    writable,
+    expiresMs: null,
+    isPlain: true,
+  };
 }
 
 /** The live dots under a prefix, by path. */

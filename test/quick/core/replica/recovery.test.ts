@@ -460,7 +460,11 @@ test('every member lists the devices that have returned, and those that are awai
 function play(seed: number, isRestart: boolean) {
   const random = Random.of(seed);
   const cluster = new LostCluster(1 + random.int(2));
-  const devices = [cluster.device('ann'), cluster.device('bob'), cluster.device('cat', { prefixes: ['a'] })];
+  const devices = [
+    cluster.device('ann'),
+    cluster.device('bob'),
+    cluster.device('cat', { prefixes: ['a'], isPlain: true }),
+  ];
   const write = ({ data }: Pick<Device, 'data'>, mayBeForbidden: boolean): void => {
     const [prefix, value] = [data === devices[2]?.data ? 'a' : random.pick(['a', 'b']), random.int(1_000)];
     const register = data.register(`${prefix}r${random.int(2)}`);

@@ -33,6 +33,7 @@ import { limitOf } from '../listing.ts';
 import { isClosed, isMarked } from './trash.ts';
 import { isSet } from '../values.ts';
 import { hostOf } from '../../../../../crdts/handles/host-owner.ts';
+import { coversKey } from '../../../../core/cluster/prefixes.ts';
 
 /** The map that takes a page past this size is its last. */
 const PAGE_BYTES = 2 ** 20;
@@ -179,7 +180,7 @@ export async function readRows(
   const items: (Item | null)[] = [];
   let [bytes, records] = [0, 0];
   for (const key of keys) {
-    const isReadable = limits.every((prefixes) => prefixes?.some((prefix) => key.startsWith(prefix)) ?? true);
+    const isReadable = limits.every((prefixes) => coversKey(prefixes ?? null, key));
     const spent = new Spent();
     items.push(isReadable ? await readOrDamaged(asking, key, spent) : null);
     if ((bytes += spent.bytes) > PAGE_BYTES) break;

@@ -7,7 +7,7 @@
 import type { Engine } from '../../../../../crdts/engine/engine.ts';
 import { endOfPrefix, keysPrefix, type Path } from '../../../../../crdts/encoding/path.ts';
 import type { Entry } from '../../../../../crdts/records/record.ts';
-import type { Grant } from '../../../cluster/grants.ts';
+import { type Grant, writableOf } from '../../../cluster/grants.ts';
 import { bytesOf } from '../../../inspect/record-bytes.ts';
 
 /** Prefixes whose size is remembered. Beyond this, all are forgotten and scanned again when needed. */
@@ -25,7 +25,7 @@ export class Usage {
 
   /** Returns the bytes that count against the token's quota, or some number above `limit` if they exceed that. */
   of(token: Grant, limit: number): number {
-    const prefixes = [...new Set(token.writable ?? token.prefixes)].map(keysPrefix);
+    const prefixes = [...new Set(writableOf(token))].map(keysPrefix);
     const outer = prefixes.filter((prefix) => !prefixes.some((other) => other !== prefix && prefix.startsWith(other)));
     return outer.reduce((sum, prefix) => sum + (this.#bytes.get(prefix) ?? this.#scan(prefix, limit)), 0);
   }
