@@ -4,6 +4,7 @@ import { open as openPage } from '../../src/browser/index.ts';
 import { generateKey, issueToken, type Rule, type Space, type Store } from '../../src/index.ts';
 import { holdersOf, openCluster, PATIENT } from '../support/features/spaces.ts';
 import { later, openStore } from '../support/stores.ts';
+import { allowAgreement } from '../../src/app/collections/index.ts';
 
 export const SPACE = 'team/7';
 const key = generateKey();
@@ -57,7 +58,7 @@ export interface Cluster {
 }
 
 export async function openContractCluster(): Promise<Cluster> {
-  const members = await openCluster(3, { key, copies: 2, validate });
+  const members = await openCluster(3, { key, copies: 2, validate: [validate, allowAgreement(() => true)] });
   const { holders, others } = holdersOf(members, SPACE);
   const [holder, other, guest] = [...holders, ...others] as [Store, Store, Store];
   await holder.agreement.init({ voters: [holder.status().node] });

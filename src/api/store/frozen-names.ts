@@ -205,7 +205,7 @@ export const FROZEN_NAMES: Readonly<Record<string, readonly string[]>> = {
   ),
 
   // A member's rules may come from another release too, such as the one that an app's file of rules imports.
-  BatchRule: membersOf<BatchRule>('judgeBatch', 'definitions', 'keepIndexes', 'needsRestores'),
+  BatchRule: membersOf<BatchRule>('judgeBatch', 'definitions', 'keepIndexes', 'needsRestores', 'allowsCall'),
   ProposedBatch: membersOf<ProposedBatch>(
     'changes',
     'discard',

@@ -24,8 +24,8 @@ export interface RunningNode {
   readonly isRevoked: TokenCheck['isRevoked'];
   /** Reaches the agreement table. It checks no permissions. */
   readonly gateway?: (() => Promise<Gateway>) | undefined;
-  /** The same for a named space. `grant` only limits the number of spaces. */
-  readonly gatewayIn?: ((space: string, grant: Grant | undefined) => Gateway) | undefined;
+  /** The same for any space, with the app's rules for a user and `spacesMax`. It does not check the prefixes of `grant`. */
+  readonly gatewayIn?: ((space: string | undefined, grant: Grant | undefined) => Gateway) | undefined;
   /** Undefined without a cluster key. */
   readonly keys?: { readonly keyring: Keyring; readonly rotation: KeyRotation } | undefined;
   /** Undefined on a leaf. */

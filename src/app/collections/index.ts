@@ -44,6 +44,7 @@ export type { Placement } from './writing/order.ts';
 export type { Page } from './queries/page-cursor.ts';
 export type { Query } from './queries/query.ts';
 export type { CountOptions, PageOptions, QueryOptions } from './queries/query-plan.ts';
+export { type AgreementCall, allowAgreement } from './rules/agreement-rule.ts';
 export { type ReadRows, readRows, type ReadRowsOptions, type RowFilter } from './rules/read-rows.ts';
 export type { RemoteCollection } from './remote/remote-collection.ts';
 export {

@@ -1,5 +1,4 @@
 /** Serves the agreement connections of leaves on a member (src/core/protocol/agreement-leaf.ts). */
-import type { Gateway } from '../coordination/gateway.ts';
 import { AGREEMENT_QUERY } from '../../core/protocol/agreement-leaf.ts';
 import { AgreementSession, memberLimits, type SessionParts, type SessionSpaces } from './session.ts';
 import { FeatureServer } from '../leaves/feature-server.ts';
@@ -16,10 +15,9 @@ const CHECK_MS = 5_000;
 export const asksForAgreement = (url = ''): boolean => new URLSearchParams(url.split('?', 2)[1]).has(AGREEMENT_QUERY);
 
 export class AgreementServer extends FeatureServer {
-  constructor(node: Node, gateway: Gateway, spaces: SessionSpaces, keyring: Keyring | null, logger: Logger) {
-    const parts: SessionParts = {
+  constructor(node: Node, spaces: SessionSpaces, keyring: Keyring | null, logger: Logger) {
+    const parts: Omit<SessionParts, 'gateway'> = {
       node,
-      gateway,
       spaces,
       logger,
       limits: memberLimits(),
@@ -30,7 +28,8 @@ export class AgreementServer extends FeatureServer {
       connectionsMax: CONNECTIONS_MAX,
       tooMany: 'Too many agreement connections.',
       checkMs: CHECK_MS,
-      open: (connection, grant, ended) => new AgreementSession(connection, grant, parts, ended),
+      open: (connection, grant, ended) =>
+        new AgreementSession(connection, grant, { ...parts, gateway: spaces.gatewayIn(undefined, grant) }, ended),
     });
   }
 }

@@ -7,7 +7,7 @@ import { HearsayError, hasCode } from '../../../crdts/errors/error.ts';
 import { bytesOf, changesBetween } from '../../core/agreement/table-rows.ts';
 import { splitChanges } from '../../core/agreement/table.ts';
 import { type Claim, FairShare, userOf } from '../../core/cluster/fair-share.ts';
-import { type Grant, writableOf } from '../../core/cluster/grants.ts';
+import { type Grant, prefixesOf, writableOf } from '../../core/cluster/grants.ts';
 import { isSpaceName } from '../../core/cluster/space-name.ts';
 import type { Gateway } from '../coordination/gateway.ts';
 import { checkRange, permissionOf } from '../../core/protocol/agreement-check.ts';
@@ -30,6 +30,7 @@ import {
 } from '../../core/protocol/agreement.ts';
 import type { Connection } from '../../platform/transport/contract.ts';
 import type { Logger } from '../node/logger.ts';
+import { coversKey } from '../../core/cluster/prefixes.ts';
 
 /** The calls of each class, the size of the values in requests, and that of the rows that watches hold. */
 type Usage = Record<keyof typeof OPEN_MAX | 'requestBytes' | 'watchedBytes', number>;
@@ -61,7 +62,8 @@ const STALL_MS = 60_000;
 
 /** How a session reaches named spaces. */
 export interface SessionSpaces {
-  readonly gatewayIn: (space: string, grant: Grant | undefined) => Gateway;
+  /** It applies the app's rules to a user. Undefined is the default space. */
+  readonly gatewayIn: (space: string | undefined, grant: Grant | undefined) => Gateway;
   /** Resolves with the token's rights inside the space. Rejects with `NotPermitted`, or for now with `AuthorizeFailed`. */
   grantIn(token: Grant, space: string, follow?: { signal: AbortSignal; changed(): void }): Promise<Grant>;
 }
@@ -335,7 +337,7 @@ const TEMPORARY = ['NotReady', 'AuthorizeFailed'] as const;
 
 function permits({ grant }: Call, permission: 'read' | 'write', name: string): boolean {
   if (grant === undefined) return true;
-  return (permission === 'read' ? grant.prefixes : writableOf(grant)).some((prefix) => name.startsWith(prefix));
+  return coversKey(permission === 'read' ? prefixesOf(grant) : writableOf(grant), name);
 }
 
 function checkPermitted(call: Call, permission: 'read' | 'write', name: string): void {

@@ -71,7 +71,9 @@ export async function gatewayOf({ store, space, caller }: Pick<Call, 'store'> & 
   // A stream uses the gateway only after its headers, when it can no longer answer with an error.
   if (space !== undefined) checkSpaceName(space);
   const node = runningNodeOf(store);
-  const gateway = space === undefined ? await node?.gateway?.() : node?.gatewayIn?.(space, caller?.token ?? undefined);
+  const token = caller?.token ?? undefined;
+  const isPlain = space === undefined && token?.user === undefined;
+  const gateway = isPlain ? await node?.gateway?.() : node?.gatewayIn?.(space, token);
   if (gateway !== undefined) return gateway;
   const code = store.status().state === 'read-only' ? 'StorageReadOnly' : 'NotPermitted';
   throw new HearsayError(code, 'Only a running member serves agreed keys, leases and queues over HTTP.');

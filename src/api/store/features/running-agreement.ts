@@ -11,6 +11,7 @@ import { existenceOf, isDeletedHere } from '../../../runtime/spaces/existence.ts
 import type { MemberSpaces } from '../../../runtime/spaces/member-spaces.ts';
 import type { Lanes } from '../../../runtime/mesh/lanes.ts';
 import type { LocalSpace } from '../space/local-space.ts';
+import { ruledGateway } from '../../../runtime/agreement/ruled-gateway.ts';
 
 export interface RunningAgreement {
   readonly gateway: MemberGateway;
@@ -34,10 +35,17 @@ export function runAgreement(space: LocalSpace, vote: LoadedVote, spaces: () => 
   });
   const sweeper = new SpaceSweeper(gateway, driver, isDeleted);
   const inSpaces: SessionSpaces = {
-    gatewayIn: (name, grant) => gateways.in(name, grant),
+    gatewayIn: (name, grant) => {
+      const plain = name === undefined ? gateway : gateways.in(name, grant);
+      const { user, claims = {} } = grant ?? {};
+      if (user === undefined) return plain;
+      return ruledGateway(plain, (call) =>
+        space.replica.rules!.runner.checkCall({ ...call, space: name, user, claims }),
+      );
+    },
     grantIn: (token, name, follow) => spaces().rights.grant(token, name, follow),
   };
-  const server = new AgreementServer(node, gateway, inSpaces, keyring, logger);
+  const server = new AgreementServer(node, inSpaces, keyring, logger);
   space.emitter.on('flushing', () => driver.saveView());
   return {
     gateway,

@@ -32,6 +32,7 @@ import {
 } from './reader.ts';
 import type { Restores } from './restores.ts';
 import {
+  type AgreementCall,
   type AnyRule,
   type BatchRule,
   type Change,
@@ -246,15 +247,36 @@ export class RuleRunner {
       this.#core.log('warn', 'a write rule read a corrupt record; the write waits for its repair', { key });
       throw error;
     }
+    return { path, key, reason: this.#failed(error, key) };
+  }
+
+  #failed(error: unknown, key: string): string {
     const reason = error instanceof Error ? (error.stack ?? error.message) : typeof error === 'string' ? error : '';
     this.#core.count('rules: failed');
     this.#core.log('error', 'a write rule failed; the write is refused', { key, reason });
-    return { path, key, reason: FAILED };
+    return FAILED;
   }
 
   /** The count may be far beyond `READS_MAX` if a rule catches the reader's error. The reader has refused those reads. */
   #chargeReads(readCount: number, changes: readonly Change[]): void {
     this.chargedReadCount += Math.max(0, Math.min(readCount, READS_MAX) - FREE_READS * changes.length);
+  }
+
+  /** Returns the reason to refuse a user's call, or null if there are no rules or an `allowAgreement` allows it. */
+  checkCall(call: AgreementCall): string | null {
+    if (!this.hasRules) return null;
+    let reason = `The app's rules do not allow users the action "${call.action}" on ${JSON.stringify(call.name)}. Do it on the server, or add allowAgreement() to the rules.`;
+    try {
+      for (const rule of this.#rules) {
+        const answer = typeof rule === 'function' || rule.allowsCall === undefined ? false : rule.allowsCall(call);
+        const refusal = answer === false ? reason : reasonIn(answer);
+        if (refusal === null) return null;
+        reason = refusal;
+      }
+      return reason;
+    } catch (error) {
+      return this.#failed(error, call.name);
+    }
   }
 
   // ---------------------------------------------------------------- discarded changes

@@ -13,8 +13,8 @@ import { type Entry, liveEntries } from '../../../../../crdts/records/record.ts'
 import { counterValue, isCounterPresent } from '../../../../../crdts/types/counter.ts';
 import { decodeValue, registerValue } from '../../../../../crdts/types/register.ts';
 import { isOn } from '../../../../../crdts/types/toggle.ts';
-import type { Value } from '../../../../../crdts/encoding/value.ts';
-import type { Grant } from '../../../cluster/grants.ts';
+import { type Value } from '../../../../../crdts/encoding/value.ts';
+import { type AppClaims, type Grant } from '../../../cluster/grants.ts';
 import type { RuleIndexes, SpaceReader } from './reader.ts';
 
 /** A change of one register, counter, flag or set element, or of a document or a stock. */
@@ -80,6 +80,26 @@ export interface BatchRule {
   readonly keepIndexes?: (...parts: never) => RuleIndexes;
   /** Internal: returns a `KnownCollection` for each collection that it validates. That type is too deep for `OpenOptions`. */
   readonly describe?: () => readonly object[];
+  /** Internal: the function of `allowAgreement`. */
+  readonly allowsCall?: (call: AgreementCall) => unknown;
+}
+
+/** What a user wants to do with an agreed key, a lock or a queue. */
+export interface AgreementCall {
+  /**
+   * `set` changes or deletes an agreed key. `lock` takes, renews or releases a lock or lease. `add` adds a job. `work` is
+   * any other use of a queue: reading, taking, finishing, requeueing or discarding its jobs.
+   */
+  readonly action: 'set' | 'lock' | 'add' | 'work';
+  /** The name of the key, lock or queue. */
+  readonly name: string;
+  /** The new value for `set` and `add`. Undefined for a delete, and for other actions. */
+  readonly value: Value | undefined;
+  /** Undefined in the default space. */
+  readonly space: string | undefined;
+  readonly user: string;
+  /** The custom claims in the user's token, or an empty object. */
+  readonly claims: AppClaims;
 }
 
 /** What the option `validate` takes. */

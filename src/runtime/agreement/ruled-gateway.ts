@@ -1,0 +1,88 @@
+/**
+ * Applies the app's rules to what a user does with agreed keys, locks and queues. Those are not records, so no write
+ * rule sees them. Unchecked, a user whose token covers all keys could reset an invoice number or take the server's jobs.
+ *
+ * A user may read agreed keys and leases, as ordinary keys. All else needs a rule that allows it (`RuleRunner.checkCall`).
+ * That includes reading jobs, because a job is a message for the workers. Every call of a user passes here, from a leaf
+ * or over HTTP. Callers check the token's prefixes.
+ */
+import { HearsayError } from '../../../crdts/errors/error.ts';
+import { decodeValue } from '../../../crdts/types/register.ts';
+import type { AgreedRow, Operation, RowRange, ViewedRows } from '../../core/protocol/agreement.ts';
+import type { AgreementCall } from '../../core/replica/rules/validation/rule.ts';
+import type { Gateway } from '../coordination/gateway.ts';
+
+type Action = AgreementCall['action'];
+
+/** Returns the reason to refuse the call, or null. */
+type Check = (call: Pick<AgreementCall, 'action' | 'name' | 'value'>) => string | null;
+
+export function ruledGateway(gateway: Gateway, check: Check): Gateway {
+  const refusalOfJobs = (name: string): string | null => check({ action: 'work', name, value: undefined });
+  const isShown = ({ kind, name }: AgreedRow): boolean => kind !== 'job' || refusalOfJobs(name) === null;
+  const shown = (view: ViewedRows): ViewedRows => {
+    const queues = new Map(view.rows.map((row) => [row.name, row]));
+    const names = new Set([...queues.values()].filter(isShown).map(({ name }) => name));
+    return { ...view, rows: view.rows.filter(({ name }) => names.has(name)) };
+  };
+  const checkRead = ({ kind, name, isPrefix }: RowRange): void => {
+    const reason = kind === 'job' && isPrefix !== true ? refusalOfJobs(name) : null;
+    if (reason !== null) throw new HearsayError('NotPermitted', reason);
+  };
+  return {
+    since: (signal) => gateway.since(signal),
+    async submit(request, signal, user) {
+      const refusal = refusalOf(request.operation, check);
+      if (refusal !== null) return { type: 'refused', ...refusal };
+      const answer = await gateway.submit(request, signal, user);
+      // Adding a job with an id that is taken returns the job that has it.
+      return answer.type === 'outcome' && answer.row !== null && !isShown(answer.row)
+        ? { ...answer, row: null }
+        : answer;
+    },
+    async wait(kind, name, after, signal) {
+      checkRead({ kind, name });
+      return gateway.wait(kind, name, after, signal);
+    },
+    async view(range, signal) {
+      checkRead(range);
+      return shown(await gateway.view(range, signal));
+    },
+    async *watch(range, signal) {
+      checkRead(range);
+      for await (const view of gateway.watch(range, signal)) yield shown(view);
+    },
+  };
+}
+
+function refusalOf(operation: Operation, check: Check): { code: string; message: string } | null {
+  let value: AgreementCall['value'];
+  try {
+    if ('value' in operation && operation.value !== null) value = decodeValue(operation.value);
+  } catch {
+    return { code: 'InvalidValue', message: 'The value is malformed.' };
+  }
+  const reasons = actionsOf(operation).map((action) => check({ action, name: operation.name, value }));
+  const [message] = reasons;
+  return typeof message === 'string' && !reasons.includes(null) ? { code: 'NotPermitted', message } : null;
+}
+
+/** The user needs one of these actions, if there are any. */
+function actionsOf(operation: Operation): readonly Action[] {
+  switch (operation.type) {
+    case 'read':
+      return operation.kind === 'job' ? ['work'] : [];
+    case 'put':
+      return ['set'];
+    case 'acquire':
+    case 'renew':
+      return ['lock'];
+    // It also gives back a job that has not started.
+    case 'release':
+      return ['lock', 'work'];
+    case 'enqueue':
+      return ['add'];
+    default:
+      return ['work'];
+  }
+}
