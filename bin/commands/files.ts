@@ -7,6 +7,7 @@ import type { FileGetOptions, FilePutOptions, RemoteFile } from '../../src/api/c
 import { jsonText } from '../output/controls.ts';
 import { EXIT, Failure, failureOf, usageFailure } from '../output/failure.ts';
 import { bytesText, shellQuote } from '../formats/format.ts';
+import { limitOf } from '../formats/records.ts';
 import { isTerminal, note, oneLine, print, printJson, table } from '../output/output.ts';
 import { replaceFile, targetOf } from '../output/output-file.ts';
 import { Progress } from '../output/progress.ts';
@@ -128,12 +129,12 @@ export interface ListFilesOptions extends NodeOptions {
   readonly all?: boolean;
 }
 
-const LIMIT_DEFAULT = 100;
 /** A terminal gets a table of at most this many rows at a time. */
 const TABLE_ROWS = 1_000;
 
 export async function list(prefix: string, options: ListFilesOptions): Promise<void> {
-  const { json, after, all, limit = LIMIT_DEFAULT } = options;
+  const { json, after } = options;
+  const limit = limitOf(options);
   await using source = await sourceOf(options);
   await checkFreshness(source, options);
   const rows: string[][] = [];
@@ -142,8 +143,8 @@ export async function list(prefix: string, options: ListFilesOptions): Promise<v
     for (const line of table(['KEY', 'SIZE', 'STORED', 'TYPE', 'NAME'], rows.splice(0))) await print(line);
   };
   let [count, last, isMore] = [0, '', false];
-  for await (const file of source.data.files.list(prefix, { after, limit: all ? undefined : limit + 1 })) {
-    isMore = !all && count === limit;
+  for await (const file of source.data.files.list(prefix, { after, limit: limit < Infinity ? limit + 1 : undefined })) {
+    isMore = count === limit;
     if (isMore) break;
     [count, last] = [count + 1, file.key];
     if (json) await printJson(file);

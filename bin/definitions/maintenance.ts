@@ -196,7 +196,7 @@ lacks most keys of the --out file, that file is kept as FILE.earlier.`,
     .option('--stocktake', 'also set the stocks that exist to the amounts in the file')
     .option('--allow-shortfall', 'let the stocks in the file accept sales that have already happened')
     .option('--without-quorum', 'create and recount stocks although too few members are connected')
-    .option('--restart-stocks', 'do not warn when a deleted stock is created again while devices have shares of it')
+    .option('--restart-stocks', 'create a deleted stock again although devices have shares of it')
     .option('--counter <column>', 'load this column as counters; repeatable', collect)
     .option(
       '--lookup <reference=field>',

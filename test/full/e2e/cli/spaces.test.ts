@@ -29,7 +29,8 @@ test('commands use the chosen space, on any member and in a directory', async ()
     other,
     [
       'set k named --session s',
-      'incr k --sloppy',
+      'incr k',
+      'incr j --sloppy',
       'export --out named.jsonl',
       'agreed get k',
       `diff ${urlOf(holder)} ${urlOf(other)}`,
@@ -58,13 +59,14 @@ test('commands use the chosen space, on any member and in a directory', async ()
     'default',
     'named',
     'named',
-    'k\tcounter\t1',
+    'j\tcounter\t1',
     'k\tregister\tnamed',
     '{"name":"a/b c?%\\u202e"}',
     `${holder.status().name}\tready\tyes\tyes`,
   ]);
   expect(err.split('\n').filter((line) => line.startsWith('error:'))).toEqual(
     [
+      '[TypeMismatch]',
       '[AgreementOff]',
       'does not hold the space',
       '--space is empty',
@@ -74,7 +76,7 @@ test('commands use the chosen space, on any member and in a directory', async ()
       '[SpaceDeleted]',
     ].map((text) => expect.stringContaining(text)),
   );
-  expect(err).toContain(`hearsay del k --space $'a/b c?%\\342\\200\\256' --type register`);
+  expect(err).toContain(`hearsay set k --space $'a/b c?%\\342\\200\\256' VALUE`);
   expect(err).not.toContain('\u202e');
   expect(readFileSync(join(cwd, 's'), 'utf8')).toMatch(/^\S+\n\S+\t"a\/b c\?%\\u202e"\n$/);
 });
