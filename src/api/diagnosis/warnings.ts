@@ -36,6 +36,7 @@ export const WARNING_CHECKS = {
   provider: 'sign-in',
   app: 'app',
   duplicate: 'node',
+  rules: 'node',
 } as const;
 
 export type WarningKind = keyof typeof WARNING_CHECKS;
@@ -99,6 +100,7 @@ export function findWarnings(reported: WarningFacts): Warning[] {
     provider: failingProviders(facts),
     app: brokenApp(facts),
     duplicate: [...unreadDuplicates(facts), ...duplicateWarnings(facts.duplicates ?? [])],
+    rules: missingRules(facts),
   };
   return Object.entries(found)
     .flatMap(([kind, all]) => shortened(kind, all).map((each) => ({ kind, ...each })))
@@ -260,6 +262,14 @@ function manyActors({ status }: WarningFacts): Found[] {
 }
 
 // ---------------------------------------------------------------- what is missing
+
+function missingRules({ status }: WarningFacts): Found[] {
+  if (status?.writeRules !== 'missing') return [];
+  const text = `${status.name} was started without its cluster's write rules. It turns devices away, and takes no writes from clients.`;
+  const todo =
+    "Restart it with --rules or --backend (in open: validate). If the cluster is to have no rules, restart each member once with --without rules (validate: 'none').";
+  return [bad(text, todo)];
+}
 
 function lateBackups({ status }: WarningFacts): Found[] {
   const problem = status?.backups && backupsProblemOf(status.backups);

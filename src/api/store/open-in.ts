@@ -40,6 +40,7 @@ import { type MemberAgreement, memberAgreement } from './features/agreement.ts';
 import { type ServerFunctions, splitFunctions } from '../../runtime/options/functions.ts';
 import { splitAuthorize } from './features/authorize-options.ts';
 import type { MemberBackups } from './features/backups.ts';
+import { MemberRules } from './features/cluster-rules.ts';
 import { diskSpaces } from './features/disk-spaces.ts';
 import { type MemberFeeds, memberFeeds } from './features/feeds.ts';
 import { memberFiles } from './features/files.ts';
@@ -187,11 +188,12 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
         }),
       }));
 
+  const memberRules = new MemberRules(options.validate === undefined ? undefined : rules.length > 0);
   const platform: Platform = {
     isUnread: role === 'member' ? retention.in(null, () => 0) : undefined,
     hash: sha256,
     randomBytes,
-    makeRole: environment.roleWith(rules),
+    makeRole: environment.roleWith(rules, memberRules),
     indexes: indexesOf(rules),
     spans,
     inspector: (host) =>
@@ -222,6 +224,7 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
     if (leafCode === undefined) {
       space.attach({ returnShares: () => handOverShares(space) });
       space.attach(lastSync(space));
+      memberRules.attachTo(space);
       attachTrash(space, trash);
       const files = memberFiles(space);
       const agreement = (voting = memberAgreement(space, {
@@ -311,6 +314,7 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
       throw error;
     });
     if (member && served === undefined) schema = startSchema(store, space, rules);
+    memberRules.start();
     if (member?.backups) await member.backups.start();
     warningsWith(Warnings)?.startLogging();
     space.context.opened();

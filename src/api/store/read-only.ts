@@ -46,6 +46,7 @@ import type { ExportOptions } from './space/calls.ts';
 import { KnownSchema } from '../../core/schema/known-schema.ts';
 import { setSchema } from '../types/api-schema.ts';
 import type { StoreStatus } from '../types/status.ts';
+import { rulesRecordIn } from '../../core/cluster/rules-record.ts';
 
 export interface OpenReadOnlyOptions {
   /** The store's data directory. */
@@ -157,6 +158,7 @@ export class ReadOnlyStore extends Handles<never> {
     return {
       ...status,
       ...(freshness && { freshness }),
+      ...(rulesRecordIn(this.#replica.engine) === true && { writeRules: 'on' }),
       name: identity.self.name,
       state: 'read-only',
       sync: null,

@@ -51,6 +51,7 @@ import { TABLE_REQUEST } from './members/roster.ts';
 import type { AnyRule } from './rules/validation/rule.ts';
 import { INQUIRY_REQUEST } from './rules/validation/inquiries.ts';
 import { ruleFeaturesOf } from './rule-features.ts';
+import { type ClusterRules, MissingRules } from './rules/missing-rules.ts';
 import { Rules, type RulesParts } from './rules/rules.ts';
 import { StockAudits } from './stock/audits.ts';
 import { Balancer } from './stock/balancer.ts';
@@ -100,9 +101,10 @@ export class MemberRole implements RoleHooks {
   readonly #confirmations: Confirmations;
   readonly #leafQuorums: LeafQuorums;
   readonly #accounts: Accounts = new Map();
+  readonly #missingRules: MissingRules | undefined;
   #monitor: Monitor | undefined;
 
-  constructor(parts: RoleParts, rules: readonly AnyRule[]) {
+  constructor(parts: RoleParts, rules: readonly AnyRule[], cluster?: ClusterRules) {
     const { core, links, now, writing } = parts;
     this.#parts = parts;
     this.#core = core;
@@ -113,7 +115,8 @@ export class MemberRole implements RoleHooks {
     this.#happenedTakes = new HappenedTakes(core.engine, writing, () => now().wallMs);
     const features = ruleFeaturesOf(parts, this.#happenedTakes);
     const ledgerOf: RulesParts['ledgerOf'] = (map) => shares.ledgerOf(map);
-    this.rules = new Rules({ core, now, links, writing, corrupt, hash, features, ledgerOf, shownAt }, rules);
+    this.rules = new Rules({ core, now, links, writing, corrupt, hash, features, ledgerOf, shownAt, cluster }, rules);
+    this.#missingRules = cluster && new MissingRules(cluster, core.links, parts.hangUp);
     const isLarger = (grant: Grant, bytes: number): boolean => this.rules.usage.of(grant, bytes) > bytes;
     this.recovery = new Recovery({ core, links, writing, now, hangUp: parts.hangUp, isLarger });
     const isDown = (node: string): boolean => this.#monitor?.detector.stateOf(node) === 'down';
@@ -231,6 +234,8 @@ export class MemberRole implements RoleHooks {
   // ---------------------------------------------------------------- links
 
   linkAccepted(link: Link): void {
+    this.#missingRules?.linkAccepted(link);
+    if (link.state === 'closed') return;
     this.#naming.name(link);
     this.writerIds.linkAccepted(link);
     this.rules.linkAccepted(link);
@@ -344,6 +349,7 @@ export class MemberRole implements RoleHooks {
   }
 
   advance(): void {
+    this.#missingRules?.advance();
     this.recovery.advance();
   }
 

@@ -5,14 +5,15 @@ import { LeafRole } from './leaf-role.ts';
 import { MemberRole } from './member-role.ts';
 import { Monitor, type MonitorParts } from './members/monitor.ts';
 import type { RoleMaker, RoleParts } from './role.ts';
+import type { ClusterRules } from './rules/missing-rules.ts';
 import type { AnyRule } from './rules/validation/rule.ts';
 import { WallClock } from './checks/wall-clock.ts';
 
-/** Creates the role that `ReplicaOptions.role` names. A member applies these write rules. */
+/** Creates the role that `ReplicaOptions.role` names. A member applies these write rules, or lacks those of `cluster`. */
 export const roleInNodeWith =
-  (rules: readonly AnyRule[]): RoleMaker =>
+  (rules: readonly AnyRule[], cluster?: ClusterRules): RoleMaker =>
   (parts) =>
-    parts.core.role === 'member' ? new MemberRole(parts, rules) : new MonitoringLeafRole(parts);
+    parts.core.role === 'member' ? new MemberRole(parts, rules, cluster) : new MonitoringLeafRole(parts);
 
 export const roleInNode: RoleMaker = roleInNodeWith([]);
 

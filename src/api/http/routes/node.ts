@@ -100,12 +100,13 @@ async function serveMetrics({ context: { metrics } }: Call): Promise<Answer> {
 
 function readiness({ store, context: { isClosing } }: Call): Answer {
   if (isClosing()) throw notReady('it is closing');
-  const { state, failure, isReady, isRemoved } = store.status();
+  const { state, failure, isReady, isRemoved, writeRules } = store.status();
   if (state !== 'open' && state !== 'read-only')
     throw notReady(state === 'failed' ? 'it has failed' : `it is ${state}`);
   if (failure?.isRetrying) throw notReady('its disk is full');
   if (state === 'open' && !isReady) throw notReady('it has not caught up with another member yet');
   if (isRemoved) throw notReady('it was removed from its cluster and does not sync');
+  if (writeRules === 'missing') throw notReady("it was started without its cluster's write rules");
   return { json: { status: 'ready' } };
 }
 

@@ -31,13 +31,15 @@ export interface KeyspaceParts extends TransactionParts, Scope {
 
 export class Keyspace {
   readonly parts: KeyspaceParts;
-  /** Undefined if the node's defaults apply, which is faster. */
-  readonly #writeOptions: ResolvedWriteOptions | undefined;
 
   constructor(parts: KeyspaceParts) {
-    const { caller, hasRules, w } = parts;
     this.parts = parts;
-    this.#writeOptions = caller.token === null && !hasRules ? undefined : { w, scope: { token: caller.token } };
+  }
+
+  /** Undefined if the node's defaults apply, which is faster. The cluster may get rules while a client is connected. */
+  get #writeOptions(): ResolvedWriteOptions | undefined {
+    const { caller, w } = this.parts;
+    return caller.token === null && !this.isValidated ? undefined : { w, scope: { token: caller.token } };
   }
 
   /**

@@ -10,7 +10,7 @@ import type { IndexesFeature } from './feature.ts';
 export function splitRules(options: OpenOptions): [rules: readonly AnyRule[], others: OpenOptions] {
   if (typeof options !== 'object' || options === null || !('validate' in options)) return [[], options];
   const { validate, ...others } = options;
-  if (validate === undefined) return [[], others];
+  if (validate === undefined || validate === 'none') return [[], others];
   const rules = [validate].flat();
   const areRules = rules.length > 0 && rules.every(isRule);
   check('validate', validate, areRules, 'a function or the result of rowRules(), or an array of one or more of those');

@@ -25,6 +25,7 @@
  * them to the evaluator, and a refusal throws before anything is written.
  *
  * A member without rules has this component too. It enforces quotas, and completes the compensating writes of other members.
+ * If its cluster has rules, it takes no writes from users (missing-rules.ts).
  */
 import { type Path, SYSTEM } from '../../../../crdts/encoding/path.ts';
 import type { StoredRecord } from '../../../../crdts/records/record.ts';
@@ -46,6 +47,7 @@ import { LinkGate } from './receiving/gate.ts';
 import type { HeldRecords } from './receiving/held-records.ts';
 import { Inquiries } from './validation/inquiries.ts';
 import { isNote, Notes, type Write } from './compensation/compensation-notes.ts';
+import type { ClusterRules } from './missing-rules.ts';
 import { Notices } from './notifying/notices.ts';
 import { Usage } from './validation/quota.ts';
 import type { RecordSource } from './validation/reader.ts';
@@ -66,6 +68,7 @@ export interface RulesParts {
   readonly ledgerOf: NonNullable<RecordSource['ledgerOf']>;
   /** Returns the records as users see them at that wall clock time. */
   readonly shownAt: (nowMs: number) => ShownRecords;
+  readonly cluster?: ClusterRules | undefined;
   /** Tells the consistency guard of a corrupt record. */
   readonly corrupt: (path: Path) => void;
 }
@@ -98,7 +101,7 @@ export class Rules {
   readonly #holding = new Set<HeldRecords>();
 
   constructor(parts: RulesParts, rules: readonly AnyRule[] = []) {
-    const { core, now, hash, writing, features, shownAt, corrupt } = parts;
+    const { core, now, hash, writing, features, shownAt, corrupt, cluster } = parts;
     const { engine } = core;
     const ensureActor = (): void => writing.ensureActor();
     const write: Write = (edit, time) => {
@@ -130,7 +133,7 @@ export class Rules {
 
     const common = { core, wallMs, notes, counters };
     this.runner = new RuleRunner({ ...common, features, restores, recordsAt }, rules);
-    this.evaluator = new Evaluator({ ...common, runner: this.runner, barriers, usage, features, corrupt });
+    this.evaluator = new Evaluator({ ...common, runner: this.runner, barriers, usage, features, corrupt, cluster });
     this.clientEdits = new ClientEdits(core, this.evaluator, this.runner);
     this.compensations = new Compensations({
       ...common,

@@ -14,6 +14,7 @@ import type { Grant } from '../../../cluster/grants.ts';
 import type { Core } from '../../../sync/core.ts';
 import { deadlineWritesOf } from '../../deadlines/deadline-writes.ts';
 import { HAS_EXPIRED, rewriteOf } from '../../deadlines/batch-deadlines.ts';
+import { MISSING_RULES } from '../missing-rules.ts';
 import type { Evaluator } from './evaluator.ts';
 import type { Change } from './rule.ts';
 import type { RuleRunner } from './rule-runner.ts';
@@ -35,11 +36,12 @@ export class ClientEdits {
   }
 
   /**
-   * Throws `WriteRefused` unless the edits are allowed, and throws like `Evaluator.evaluate`. `read` returns the records
-   * that the edits will be applied to.
+   * Throws `WriteRefused` unless the edits are allowed, `NotReady` if the member lacks its cluster's rules, and like
+   * `Evaluator.evaluate`. `read` returns the records that the edits will be applied to.
    */
   check(edits: readonly Edit[], token: Grant | null | undefined, read: Read, nowMs: number): void {
     if (!this.#evaluator.appliesTo(token)) return;
+    if (this.#evaluator.lacksRules) throw new HearsayError(...MISSING_RULES);
     const changes = this.#changesOf([...this.#editsBefore(edits, nowMs), ...edits], read, nowMs);
     // A revival is an expired value that the edits would make visible again (`RuleRunner.revivalsBy`). A leaf may cause
     // one because it has not seen the value. A client writes to the key as it is now, so any revival refuses its edits.

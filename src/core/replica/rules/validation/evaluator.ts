@@ -19,6 +19,7 @@ import type { Core } from '../../../sync/core.ts';
 import type { CounterCompensations } from '../compensation/counters.ts';
 import type { DocumentBarriers } from './document-barriers.ts';
 import type { Notes } from '../compensation/compensation-notes.ts';
+import type { ClusterRules } from '../missing-rules.ts';
 import type { Usage } from './quota.ts';
 import type { Features } from './features.ts';
 import { type Change, type Refusal, writesOf } from './rule.ts';
@@ -38,6 +39,7 @@ export interface EvaluatorParts {
   /** The bytes that count against quotas. */
   readonly usage: Usage;
   readonly features: Features;
+  readonly cluster?: ClusterRules | undefined;
   /** Tells the consistency guard of a corrupt record. */
   readonly corrupt: (path: Path) => void;
 }
@@ -61,7 +63,12 @@ export class Evaluator {
    * another writer that has no token.
    */
   appliesTo(token: Grant | null | undefined): token is Grant | null {
-    return token !== undefined && (this.#runner.hasRules || token?.quotaBytes !== undefined);
+    return token !== undefined && (this.#runner.hasRules || this.lacksRules || token?.quotaBytes !== undefined);
+  }
+
+  /** Whether the cluster has rules and this member has none. It must then not `evaluate` anything. */
+  get lacksRules(): boolean {
+    return this.#parts.cluster?.areMissing === true;
   }
 
   /**
