@@ -33,6 +33,9 @@ export async function exportValues(
   { out, json, format, files, allowEmpty, ...options }: ExportOptions,
 ): Promise<void> {
   if (format === 'json') throw usageFailure('--format json needs --collection.', 'For stored keys, use jsonl or csv.');
+  // The name cannot choose the format, because CSV leaves data out.
+  if (format === undefined && /\.csv$/i.test(out ?? ''))
+    throw usageFailure(`${out} needs --format.`, 'Add --format csv, or --format jsonl for all data as JSON Lines.');
   const target = out === undefined ? out : await targetOf(out, 'use "hearsay export" without --out');
   await using source = await sourceOf(options);
   await checkCompleteness(source, options);
@@ -40,9 +43,6 @@ export async function exportValues(
   await warnOfEmptySpace(source, options);
   const chunks = await source.data.export(prefix, { files: files !== false && format !== 'csv' });
   if (format === 'csv') return await exportCsv(chunks, prefix, target, { out, json, allowEmpty });
-  // The name cannot choose the format: CSV leaves data out, and existing scripts expect JSON Lines under any name.
-  if (format === undefined && json !== true && /\.csv$/i.test(out ?? ''))
-    note('Writing JSON Lines. For CSV, add --format csv.');
   // Counts the lines after the header, including the end line. So it ends at 1 for an export without items.
   let lines = -1;
   let tail = '';
@@ -71,10 +71,13 @@ export async function exportValues(
   const end = endOf(tail);
   reportMissing(end);
   const { whole = 0, lines: contentLines = 0, withoutContents = 0 } = end.files ?? {};
-  if (withoutContents > 0 && files !== false)
+  if (withoutContents > 0 && files !== false) {
     note(
-      `The contents of ${counted(withoutContents, 'file')} are left out, because this node lacks them. A leaf has none: export from a member.`,
+      `The contents of ${counted(withoutContents, 'file')} are left out, because this node lacks them.`,
+      'A leaf has none: export from a member, or add --no-files.',
     );
+    process.exitCode = EXIT.failed;
+  }
   if (lines === 1 && !json) noteNoKeys(prefix);
   if (target === undefined) return;
   const items = lines - 1 - contentLines;

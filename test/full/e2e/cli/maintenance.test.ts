@@ -388,7 +388,7 @@ test(
         expect([code, err.includes('[OutputFailed]'), err.includes('standard output')]).toEqual([1, true, true]);
       }
     expect(lstatSync(pipe).isSocket()).toBe(true);
-    expect(readdirSync(home).sort()).toEqual(['data', 'full', 'link', 'pipe']);
+    expect(readdirSync(home).sort()).toEqual(['data', 'full', 'full.earlier', 'link', 'pipe']);
   },
   LONG_MS,
 );

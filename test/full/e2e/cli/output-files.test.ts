@@ -3,7 +3,9 @@ import { execFileSync } from 'node:child_process';
 import { chmodSync, closeSync, openSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
+import { Client } from '../../../../src/api/client/index.ts';
 import { compact, generateKey, restore, type Store } from '../../../../src/index.ts';
+import { openLeaf } from '../../../support/features/files.ts';
 import { openCluster, openMember } from '../../../support/features/spaces.ts';
 import { startProxy } from '../../../support/network/proxy.ts';
 import { run } from '../../../support/processes/cli-process.ts';
@@ -108,4 +110,15 @@ test('a member that knows of writes that it lacks writes its files, and exits wi
     expect([code, err]).toEqual([1, expect.stringContaining('knows of writes that it has not received')]);
   }
   expect(readdirSync(cwd).sort()).toEqual(['b', 'j']);
+});
+
+test('an export does not pass for CSV, or for one with the contents of files', async () => {
+  const cwd = temporaryDir();
+  const store = await openMember();
+  await new Client(store.address as string).files.put('photo', new Uint8Array(10));
+  const leaf = await openLeaf(`ws://127.0.0.1:${store.port}`, { storage: undefined, dir: join(cwd, 'leaf') });
+  await leaf.close();
+  const codeOf = async (...flags: string[]) => (await run(['export', '--dir', 'leaf', ...flags], { cwd })).code;
+  expect([await codeOf('--out', 'a.csv'), await codeOf('--out', 'a'), await codeOf('--no-files')]).toEqual([2, 1, 0]);
+  expect(readdirSync(cwd).sort()).toEqual(['a', 'leaf']);
 });
