@@ -267,7 +267,7 @@ function missingRules({ status }: WarningFacts): Found[] {
   if (status?.writeRules !== 'missing') return [];
   const text = `${status.name} was started without its cluster's write rules. It turns devices away, and takes no writes from clients.`;
   const todo =
-    "Restart it with --rules or --backend (in open: validate). If the cluster is to have no rules, restart each member once with --without rules (validate: 'none').";
+    'Restart it with --rules or --backend (in open: validate). If the cluster is to have no rules, restart each member once with --without rules (withoutRules).';
   return [bad(text, todo)];
 }
 

@@ -72,6 +72,8 @@ export function codesOf({ needs, body, path, codes = [] }: Route): string[] {
     ...codes,
     // A member that has not caught up with its cluster cannot give these answers yet.
     ...(codes.includes('SpacesOff') || codes.includes('MemberUnknown') ? ['NotReady'] : []),
+    // Neither can a member take a write if it lacks the rules of its cluster.
+    ...(needs === 'write' ? ['NotReady'] : []),
     ...(needs === 'nobody' ? [] : ADMISSION_CODES),
     ...(body === undefined ? [] : BODY_CODES),
     // A path with an empty parameter matches no route.

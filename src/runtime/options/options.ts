@@ -154,10 +154,14 @@ export interface OpenOptions {
    * Members only: write rules. Each write from a leaf or over HTTP must be allowed by all of them, or its whole batch is
    * refused. The writes of members' own programs are not checked. Give every member the same rules.
    *
-   * The cluster records that it has rules, and a member without them then takes no writes from users. `'none'` says
-   * that the cluster no longer has any.
+   * The cluster records that it has rules, and a member without them then takes no writes from users.
    */
-  readonly validate?: AnyRule | readonly AnyRule[] | 'none' | undefined;
+  readonly validate?: AnyRule | readonly AnyRule[] | undefined;
+  /**
+   * Members only: says that the cluster no longer has write rules. Open each member that had them once with this option,
+   * in place of `validate`.
+   */
+  readonly withoutRules?: boolean | undefined;
   /**
    * Failure detector settings: the heartbeat interval, and when a member becomes suspect or down
    * (docs/internals/FAILURE-DETECTION.md). A preset (`lan`, `fast` or `wan`), or individual values that override `lan`.

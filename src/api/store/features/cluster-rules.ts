@@ -1,11 +1,11 @@
 /**
- * Keeps the cluster's record of its write rules (src/core/cluster/rules-record.ts) in line with a member's option `validate`.
+ * Keeps the cluster's record of its write rules (src/core/cluster/rules-record.ts) in line with a member's options.
  *
- *     rules    sets the record whenever it is not set
- *     'none'   clears it once, and accepts writes whatever it says
- *     omitted  takes no writes from users while it is set (src/core/replica/rules/missing-rules.ts)
+ *     validate      sets the record whenever it is not set
+ *     withoutRules  clears it once, and accepts writes whatever it says
+ *     neither       takes no writes from users while it is set (src/core/replica/rules/missing-rules.ts)
  *
- * So the record stays set until the last member that has rules is restarted with `'none'`, and members never fight over it.
+ * So the record stays set until the last member that has rules gives them up, and members never fight over it.
  *
  * Known limit: a new member that has not reached any other yet cannot know of the rules.
  */
@@ -16,7 +16,7 @@ import type { LocalSpace } from '../space/local-space.ts';
 import type { Feature } from './feature.ts';
 
 export class MemberRules implements ClusterRules, Feature {
-  /** Whether this member has rules. Undefined if the option is omitted. */
+  /** Whether this member has rules. Undefined with neither option. */
   readonly #hasOwn: boolean | undefined;
   #space: LocalSpace | undefined;
   /** The last result of `rulesRecordIn`. */

@@ -1,4 +1,4 @@
-/** The option `validate`. Only members have it, so it is checked here and not in the code that web pages load. */
+/** The options `validate` and `withoutRules`. Only members have them, so they are not checked in the code that pages load. */
 import { check } from '../../../platform/system/checks.ts';
 import type { OpenOptions } from '../../../runtime/options/options.ts';
 import { type AnyRule, isRule } from '../../../core/replica/rules/validation/rule.ts';
@@ -8,9 +8,13 @@ import type { IndexesFeature } from './feature.ts';
 
 /** Returns the write rules, and the other options. Throws `InvalidOption`. */
 export function splitRules(options: OpenOptions): [rules: readonly AnyRule[], others: OpenOptions] {
-  if (typeof options !== 'object' || options === null || !('validate' in options)) return [[], options];
-  const { validate, ...others } = options;
-  if (validate === undefined || validate === 'none') return [[], others];
+  if (typeof options !== 'object' || options === null || !('validate' in options || 'withoutRules' in options))
+    return [[], options];
+  const { validate, withoutRules = false, ...others } = options;
+  const isPossible =
+    withoutRules === false || (withoutRules === true && validate === undefined && options.role !== 'leaf');
+  check('withoutRules', withoutRules, isPossible, 'true or false, and true only for a member without validate');
+  if (validate === undefined) return [[], others];
   const rules = [validate].flat();
   const areRules = rules.length > 0 && rules.every(isRule);
   check('validate', validate, areRules, 'a function or the result of rowRules(), or an array of one or more of those');

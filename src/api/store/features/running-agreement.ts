@@ -12,6 +12,8 @@ import type { MemberSpaces } from '../../../runtime/spaces/member-spaces.ts';
 import type { Lanes } from '../../../runtime/mesh/lanes.ts';
 import type { LocalSpace } from '../space/local-space.ts';
 import { ruledGateway } from '../../../runtime/agreement/ruled-gateway.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
+import { MISSING_RULES } from '../../../core/replica/rules/missing-rules.ts';
 
 export interface RunningAgreement {
   readonly gateway: MemberGateway;
@@ -39,9 +41,11 @@ export function runAgreement(space: LocalSpace, vote: LoadedVote, spaces: () => 
       const plain = name === undefined ? gateway : gateways.in(name, grant);
       const { user, claims = {} } = grant ?? {};
       if (user === undefined) return plain;
-      return ruledGateway(plain, (call) =>
-        space.replica.rules!.runner.checkCall({ ...call, space: name, user, claims }),
-      );
+      const { evaluator, runner } = space.replica.rules!;
+      return ruledGateway(plain, (call) => {
+        if (evaluator.lacksRules) throw new HearsayError(...MISSING_RULES);
+        return runner.checkCall({ ...call, space: name, user, claims });
+      });
     },
     grantIn: (token, name, follow) => spaces().rights.grant(token, name, follow),
   };
