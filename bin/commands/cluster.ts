@@ -19,7 +19,7 @@ import { EXIT, Failure, usageFailure } from '../output/failure.ts';
 import { lagText, memberLagText, membershipText, phiText, releaseText, secondsText } from '../formats/format.ts';
 import { memberOf, PREFIX_MIN } from '../access/members.ts';
 import { isTerminal, note, oneLine, print, printJson, table } from '../output/output.ts';
-import { isLoopbackHost, ownCommand } from '../system/platform.ts';
+import { isLoopbackHost } from '../system/platform.ts';
 import { appUrlOf, inviteUrl, qrLines } from '../output/qr.ts';
 import { noteSharedSetup, sharedSetupOf } from '../service/shared-setup.ts';
 import { sourceOf, type NodeOptions } from '../access/source.ts';
@@ -112,15 +112,15 @@ export async function invite({ dir, json, ...options }: InviteOptions): Promise<
   }
   const addresses = outsideAddressesOf(status);
   const isOnLan = status === null || status.peers.discovery !== null;
-  const cluster = status === null ? await clusterIn(home as string) : status.cluster;
+  const { cluster = null, writeRules } = status ?? (await statusIn(home as string));
+  const [command, setup] = sharedSetupOf(home as string, status, writeRules !== undefined);
   // A new member assumes the cluster id that is derived from the key (`foundingId`). If the cluster has another id, the
   // command must pass it, or two new members that meet each other first would keep the derived one.
-  const start = ownCommand().start + (cluster === null || cluster === key.foundingId ? '' : ` --cluster-id ${cluster}`);
+  const start = command + (cluster === null || cluster === key.foundingId ? '' : ` --cluster-id ${cluster}`);
   const lines = [
     ...(isOnLan ? [inviteLine(start, key, null)] : []),
     ...addresses.slice(0, 1).map((address) => inviteLine(start, key, address)),
   ];
-  const setup = sharedSetupOf(home as string, status);
   if (json) return printJson({ key: key.text(), addresses, lines, setup });
   if (lines.length === 0) throw outOfReach();
   note('Anyone who has this key can join the cluster as a member. Run this on another machine:');
@@ -175,14 +175,14 @@ async function statusAt(address: NodeAddress): Promise<Status> {
   }
 }
 
-/** Returns null if the store cannot be read. Its key is then still needed, to replace the member. */
-async function clusterIn(dir: string): Promise<string | null> {
+/** Returns no fields if the store cannot be read. Its key is then still needed, to replace the member. */
+async function statusIn(dir: string): Promise<Partial<Pick<Status, 'cluster' | 'writeRules'>>> {
   try {
     await using store = await openReadOnly({ dir });
-    return store.status().cluster;
+    return store.status();
   } catch {
     note('The store cannot be read, so the command lacks --cluster-id. Add new members one at a time.');
-    return null;
+    return {};
   }
 }
 

@@ -2,7 +2,15 @@
 import { openReadOnly, restore, type Restored, type RestoredSpaces } from '../../src/index.ts';
 import { bytesText, exactCountText } from '../formats/format.ts';
 import { PORT_DEFAULT } from '../input/arguments.ts';
-import { isReachable, listeningFlags, portFlag, type RestoredStart, restoredStart } from '../service/restored-start.ts';
+import {
+  isReachable,
+  listeningFlags,
+  OTHER_OPTIONS_NOTE,
+  portFlag,
+  type RestoredStart,
+  restoredStart,
+  rulesFor,
+} from '../service/restored-start.ts';
 import { interruptible } from '../system/interruptible.ts';
 import { note, oneLine, print, printJson, warn } from '../output/output.ts';
 import { ownCommand } from '../system/platform.ts';
@@ -79,9 +87,12 @@ async function explainStart(dir: string, { of, role, space, hasKey }: Restored):
     return commands;
   }
   const listening = await listeningFlags(original.length > 0 ? original : peers, needsKey === true);
-  const commands = restoredStart(dir, { ...listening, ...(needsKey && { 'ask-key': [] }) });
+  const [rules, rulesNotes] = rulesFor(store.status());
+  const commands = restoredStart(dir, { ...listening, ...(needsKey && { 'ask-key': [] }), ...rules });
   note(
     `Start it with: ${commands.start}`,
+    ...rulesNotes,
+    OTHER_OPTIONS_NOTE,
     ...join,
     ...(needsKey === true
       ? ['That asks for the cluster key. In a script, replace --ask-key with --key-file FILE.']

@@ -29,8 +29,10 @@ import { isTerminal, note, oneLine, paint, print, printJson } from '../output/ou
 import { flagsKeptByNpm, isLoopbackHost, ownCommand, urlOf } from '../system/platform.ts';
 import { appUrlOf, inviteUrl, qrLines } from '../output/qr.ts';
 import { authorizeIn, backendIn, rulesIn } from '../input/rules-file.ts';
+import { checkSafeguards } from '../service/safeguards.ts';
 import { saveSetup, setupOf } from '../service/setup.ts';
-import type { Flags } from '../input/typed-flags.ts';
+import { joinCommand } from '../service/shared-setup.ts';
+import type { Flags, Safeguard } from '../input/typed-flags.ts';
 import { wildcardHint } from '../input/wildcards.ts';
 import { exitSurely } from '../system/exit.ts';
 import { onStopSignal } from '../system/stop-signal.ts';
@@ -81,6 +83,7 @@ export interface StartOptions extends OidcFlags {
   readonly rules?: string;
   readonly authorize?: string;
   readonly backend?: string;
+  readonly without?: readonly Safeguard[];
   readonly appVersion?: number;
   readonly minAppVersion?: number;
   readonly logLevel: LogLevel;
@@ -110,6 +113,7 @@ const KEY_NOTE =
 
 export async function start(flags: StartOptions, version: string): Promise<void> {
   const options = settingsOf(flags);
+  checkSafeguards(options.dir, options.typed, options.without ?? []);
   const logger = createLogger(options.logLevel);
   const kept = flagsKeptByNpm().join(' ');
   if (kept !== '')
@@ -126,6 +130,9 @@ export async function start(flags: StartOptions, version: string): Promise<void>
   const rights = options.authorize === undefined ? {} : await authorizeIn(options.authorize, provider !== undefined);
   const { onOpen, identify, ...parts }: Backend =
     options.backend === undefined ? { validate, ...rights } : await backendIn(options.backend);
+  const withoutRules = options.without?.includes('rules') === true;
+  if (withoutRules && parts.validate !== undefined)
+    throw usageFailure('--without rules contradicts --backend, whose module has validate.', 'Omit one of the two.');
   const oidc = Array.isArray(provider)
     ? provider.map((each) => ({ ...each, identify }))
     : provider && { ...provider, identify };
@@ -134,12 +141,16 @@ export async function start(flags: StartOptions, version: string): Promise<void>
     keyNeeded: keyNeed(options) ?? (oidc && (Array.isArray(oidc) ? '--oidc-provider' : '--oidc-audience')),
   });
   const minAppVersion = options.minAppVersion ?? parts.minAppVersion;
-  const store = await open({ ...storeOptions(options, credentials, logger), ...parts, oidc, minAppVersion }).catch(
-    (error: unknown) => {
-      credentials.giveUp();
-      throw error;
-    },
-  );
+  const store = await open({
+    ...storeOptions(options, credentials, logger),
+    ...parts,
+    withoutRules,
+    oidc,
+    minAppVersion,
+  }).catch((error: unknown) => {
+    credentials.giveUp();
+    throw error;
+  });
   stopOnSignal(store, logger, options.backups !== undefined);
   store.on('error', (error) => {
     process.stderr.write(`${paint('error:', 'red', process.stderr)} ${harmless(error.message)} [${error.code}]\n`);
@@ -471,7 +482,7 @@ async function introduce(store: Store, options: Settings, credentials: Credentia
 }
 
 function joinLine(store: Store, options: Settings, { key, isNewKey }: Credentials, url: string): string {
-  const command = ownCommand();
+  const command = { ...ownCommand(), start: joinCommand(options.typed) };
   const port = store.port ?? 0;
   const next = port < 65_535 ? port + 1 : 0;
   // Derive the directory from the port, so that it differs from this node's even if this node was started the same way.

@@ -14,6 +14,7 @@ import type { Shell } from '../commands/completion.ts';
 import type { DemoOptions } from '../commands/demo.ts';
 import type { SimulateOptions } from '../commands/simulate.ts';
 import type { StartOptions } from '../commands/start.ts';
+import { SAFEGUARDS } from '../input/typed-flags.ts';
 import { examples } from './common.ts';
 
 /** As for the options of `open`. */
@@ -132,6 +133,7 @@ export function defineNode(program: Command): void {
         "members: a module with the app's rules, authorize, server functions and jobs",
       ).conflicts(['rules', 'authorize']),
     )
+    .addOption(new Option('--without <options...>', 'give up these options of the last start').choices(SAFEGUARDS))
     .option(
       '--min-app-version <n>',
       'members: tell leaves with an older app to update; overrides --backend',
@@ -178,6 +180,11 @@ none, the exit code is 2. --authorize may name the same file. --backend
 replaces both. If Node cannot load a module or its imports, the command uses
 the tsx or Vite that is installed in the module's project. See
 docs/apps/WRITE-RULES.md and docs/backend/BACKEND.md.
+
+A node refuses to start without the rules, authorize, backend, sign-in
+provider, TLS or backups of its last start. Name those that you give up in
+--without, once. "--without rules" also tells the cluster that it no longer
+has write rules. Until then, a member without them takes no writes from users.
 
 With a sign-in provider, the module of --authorize may export identify, with or
 without authorize. See docs/apps/SIGN-IN.md.

@@ -8,7 +8,11 @@ export type Flags = Readonly<Record<string, readonly string[]>>;
  * The options of `start` that are not saved in start.json (bin/service/setup.ts). A service repeats the saved ones at
  * every boot, where `--rejoin` would undo a removal, and `--qr` would log a secret.
  */
-export const ONE_START: readonly string[] = ['dir', 'rejoin', 'ask-key', 'qr', 'json'];
+export const ONE_START: readonly string[] = ['dir', 'rejoin', 'ask-key', 'qr', 'json', 'without'];
+
+/** The values of `start --without` (bin/service/safeguards.ts). */
+export const SAFEGUARDS = ['rules', 'authorize', 'backend', 'oidc', 'tls', 'backups'] as const;
+export type Safeguard = (typeof SAFEGUARDS)[number];
 
 /** Returns an object that fills while the command line is parsed. It includes options that a variable sets. */
 export function recordFlags(command: Command): Flags {

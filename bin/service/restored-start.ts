@@ -3,17 +3,22 @@
  * addresses that the old members advertised.
  */
 import { createServer } from 'node:net';
+import type { StoreStatus } from '../../src/index.ts';
 import { shellQuote } from '../formats/format.ts';
 import { PORT_DEFAULT } from '../input/arguments.ts';
 import { type Flags, wordsOf } from '../input/typed-flags.ts';
 import { note } from '../output/output.ts';
 import { isLoopbackHost, ownCommand } from '../system/platform.ts';
+import { RULES_NOTE, UNKNOWN_RULES } from './shared-setup.ts';
 
 export interface RestoredStart {
   readonly start: string;
   /** Returns another command, such as `recovery open`, for the node that `start` runs. */
   readonly commandFor: (words: string) => string;
 }
+
+export const OTHER_OPTIONS_NOTE =
+  "Add the old member's other options, such as --backups, --tls-cert, --authorize or --serve. Devices look for it at an old address.";
 
 /** Private and link-local addresses, and names that only a local network resolves. */
 const ON_LAN = /^(10|192\.168|172\.(1[6-9]|2\d|3[01])|169\.254)(\.\d+)+$|^\[f[cde]|^[^.:]+$|\.(local|lan|home\.arpa)$/;
@@ -56,6 +61,10 @@ function freePort(port: number, host: string): Promise<number | undefined> {
     });
   });
 }
+
+/** Returns the option that the restored member needs if its cluster has write rules, and a note that explains it. */
+export const rulesFor = ({ writeRules }: Pick<StoreStatus, 'writeRules'>): [Flags, notes: string[]] =>
+  writeRules === undefined ? [{}, []] : [UNKNOWN_RULES, [RULES_NOTE]];
 
 export function restoredStart(dir: string, flags: Flags): RestoredStart {
   const { start, client } = ownCommand();

@@ -1,6 +1,6 @@
 /**
  * How a node was last started. `hearsay start` saves that as `DIR/start.json`, for `hearsay service` and `hearsay invite`.
- * It never reads the file, so a command line means the same in any directory. The file holds no key and no token.
+ * It reads the file only to notice a missing option (safeguards.ts). The file holds no key and no token.
  */
 import { readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';

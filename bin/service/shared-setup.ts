@@ -7,6 +7,7 @@ import { shellQuote } from '../formats/format.ts';
 import { note, oneLine } from '../output/output.ts';
 import { filterFlags, type Flags, wordsOf } from '../input/typed-flags.ts';
 import { inputsOf, readSetup, type Setup } from './setup.ts';
+import { ownCommand } from '../system/platform.ts';
 
 /** `hearsay invite --json` prints this as `setup`, so the field names are public. */
 export interface SharedSetup {
@@ -21,23 +22,46 @@ export interface SharedSetup {
 const SHARED =
   /^(serve|mdns-name|cors|rules|authorize|backend|min-app-version|pace|swarm|lan-port|backups|(backup|tls|oidc)-.*)$/;
 
-/** `status` is null for a stopped node. */
-export function sharedSetupOf(dir: string, status: Status | null): SharedSetup {
+/** Without these, a member turns users away. So they are part of the command to join, and not only of the advice. */
+const OF_APP = /^(rules|authorize|backend|oidc-.*)$/;
+
+/** Stands for rules whose file is not known here. */
+export const UNKNOWN_RULES: Flags = { rules: ['RULES_FILE'] };
+export const RULES_NOTE =
+  "The cluster has write rules. Replace RULES_FILE with their module, or that option with the app's --backend.";
+
+/** Returns the start of the command that runs another member, given the options of this one. */
+export function joinCommand(flags: Flags): string {
+  const { start } = ownCommand();
+  // A project's own script has these options, with paths that hold on any machine.
+  const script = process.env['npm_lifecycle_event'] === 'start' ? (process.env['npm_lifecycle_script'] ?? '') : '';
+  const lacking = filterFlags(
+    flags,
+    (name) => OF_APP.test(name) && flags[name]?.some(Boolean) === true && !script.includes(`--${name}`),
+  );
+  return [start, ...wordsOf(lacking).flat().map(shellQuote)].join(' ');
+}
+
+/** `status` is null for a stopped node. `hasRules` says whether its cluster has write rules. */
+export function sharedSetupOf(dir: string, status: Status | null, hasRules: boolean): [start: string, SharedSetup] {
   const own = setupIn(dir);
   // The port matters only as part of the app's origin.
   const flags = filterFlags(own.flags, (name) => SHARED.test(name) || (name === 'port' && 'serve' in own.flags));
-  const all = { ...reportedFlags(status), ...flags };
+  const areRulesUnknown = hasRules && !('rules' in flags || 'backend' in flags);
+  const all = { ...reportedFlags(status), ...(areRulesUnknown && UNKNOWN_RULES), ...flags };
   const authorities = 'tls-cert' in all ? own.authorities : null;
-  return {
+  const setup = {
     options: wordsOf(all).flat(),
     environment: authorities === null ? {} : { NODE_EXTRA_CA_CERTS: authorities },
     files: inputsOf({ ...own, flags, authorities }),
   };
+  return [joinCommand(all), setup];
 }
 
 export function noteSharedSetup({ options, environment, files }: SharedSetup): void {
   if (options.length === 0) return;
   note('', 'To set it up like the other members, add these options:', `  ${options.map(shellQuote).join(' ')}`);
+  if (options.includes('RULES_FILE')) note(RULES_NOTE);
   for (const [name, value] of Object.entries(environment)) note('Set this variable:', `  ${name}=${shellQuote(value)}`);
   if (files.length > 0) note('Copy these from this machine first:', ...files.map((file) => `  ${oneLine(file)}`));
   note('To start it at boot, then run there: hearsay service');
