@@ -38,8 +38,12 @@ export default defineConfig({
   external: Object.keys(manifest.peerDependencies).map((name) => new RegExp(`^${name}(/|$)`)),
   transform: {
     target: 'es2022',
-    // Left for the app's bundler to replace (src/app/collections/development.ts). By default it would become 'production'.
-    define: { 'process.env.NODE_ENV': 'process.env.NODE_ENV' },
+    define: {
+      // Left for the app's bundler to replace (src/app/collections/development.ts). By default it would become 'production'.
+      'process.env.NODE_ENV': 'process.env.NODE_ENV',
+      // Only Node reads it (src/platform/transport/sealed-http/dial.ts), and a bundler that makes a script would warn.
+      'import.meta.url': 'undefined',
+    },
   },
   // By default, a constant from another module is inlined only in conditions.
   optimization: { inlineConst: { mode: 'all', pass: 3 } },

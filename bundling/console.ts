@@ -6,7 +6,7 @@ const root = new URL('../', import.meta.url);
 const read = (path: string): string => readFileSync(new URL(path, root), 'utf8');
 
 /** The packages in the bundle. Their licences require that their notices are shipped with it. */
-const PACKAGES = ['htm', 'preact', 'uplot', 'uqr'];
+const PACKAGES = ['@noble/ciphers', '@noble/curves', '@noble/hashes', 'htm', 'preact', 'uplot', 'uqr'];
 
 /** Joins all CSS files. Those of pages come last, so that they override the shared rules. */
 function styles(): string {
@@ -43,7 +43,7 @@ export default defineConfig({
   plugins: [assets()],
   // The client would load it for a lock or a queue, and the console uses neither.
   external: [/[/\\]client[/\\]gateway\.ts$/],
-  transform: { target: 'es2022' },
+  transform: { target: 'es2022', define: { 'import.meta.url': 'undefined' } },
   // The packages may be links to a directory elsewhere.
   resolve: { symlinks: false },
   output: {
@@ -56,6 +56,6 @@ export default defineConfig({
     sourcemap: true,
     sourcemapExcludeSources: true,
     comments: false,
-    postBanner: '/*! Includes htm, Preact, uPlot and uqr. See licenses.txt. */',
+    postBanner: '/*! Includes htm, noble, Preact, uPlot and uqr. See licenses.txt. */',
   },
 });

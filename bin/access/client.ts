@@ -1,6 +1,7 @@
 /**
  * Connects commands to a running node with `hearsay/client` over node:http. The built-in `fetch` is not used: it adds
- * 30 ms to every start, blocks some ports, and cannot skip certificate checks for a local node.
+ * 30 ms to every start, blocks some ports, and cannot skip certificate checks for a local node. Where plain HTTP would
+ * show a token to the network, requests are encrypted as those of any client are.
  */
 import { type IncomingMessage, request as httpRequest } from 'node:http';
 import { request as httpsRequest } from 'node:https';
@@ -9,6 +10,7 @@ import { Readable } from 'node:stream';
 import { checkServerIdentity } from 'node:tls';
 import { Client, ClientError, type Fetch, nodeUrl } from '../../src/api/client/index.ts';
 import { asOwner } from '../../src/api/store/as-owner.ts';
+import { isExposed } from '../../src/platform/transport/sealed-http/contract.ts';
 import { usageFailure } from '../output/failure.ts';
 import { warn } from '../output/output.ts';
 import { isLoopbackHost } from '../system/platform.ts';
@@ -23,12 +25,14 @@ export interface NodeAddress {
 
 /** Returns a client whose requests all read this backup of the node. */
 export function connectToBackup({ url, tokenFile }: NodeAddress, backup: string, silenceMs: number): Client {
+  const send = senderTo(parseNodeUrl(url));
   const fetch: Fetch = (target, init) => send(`${target}${target.includes('?') ? '&' : '?'}backup=${backup}`, init);
   return new Client(parseNodeUrl(url), { fetch, token: tokenOf(tokenFile), silenceMs });
 }
 
 export function connect({ url, tokenFile }: NodeAddress): Client {
-  return new Client(parseNodeUrl(url), { fetch: send, token: tokenOf(tokenFile) });
+  const node = parseNodeUrl(url);
+  return new Client(node, { fetch: senderTo(node), token: tokenOf(tokenFile) });
 }
 
 /** Accepts `localhost:7717`, `localhost` or `http://localhost:7717/`. Throws a usage failure for an invalid URL. */
@@ -77,7 +81,6 @@ const overNodeHttp: Fetch = (target, { method, headers, body, signal }) => {
   const bytes = typeof body === 'string' ? Buffer.from(body) : undefined;
   const upload = bytes === undefined ? (body as AsyncIterable<Uint8Array> | undefined) : undefined;
   const session = shellSession();
-  const signals = [signal, session?.signal].filter((each) => each !== undefined);
   return new Promise((resolve, reject) => {
     const request = (isTls ? httpsRequest : httpRequest)({
       // node:http expects an IPv6 address without the URL's brackets.
@@ -89,11 +92,10 @@ const overNodeHttp: Fetch = (target, { method, headers, body, signal }) => {
       method,
       path: url.pathname + url.search,
       headers: { ...headers, ...(bytes && { 'content-length': bytes.length }) },
-      signal: signals.length > 1 ? AbortSignal.any(signals) : signals[0],
+      signal,
       agent: STREAM.test(url.pathname) ? undefined : session?.agents[isTls ? 'https' : 'http'],
     });
     request.once('response', (response: IncomingMessage) => {
-      warnOnce(headerText(response.headers['hearsay-warning']));
       resolve({
         status: response.statusCode ?? 0,
         headers: { get: (name) => headerText(response.headers[name]) },
@@ -112,7 +114,21 @@ const overNodeHttp: Fetch = (target, { method, headers, body, signal }) => {
   });
 };
 
-const send = asOwner(overNodeHttp);
+/** The owner's token goes only to an address of this machine. */
+const unsealed = asOwner(overNodeHttp);
+
+function senderTo(node: URL): Fetch {
+  return async (target, init) => {
+    const stop = shellSession()?.signal;
+    const signal = stop === undefined ? init.signal : AbortSignal.any([init.signal, stop]);
+    const hasSecret = init.headers['authorization'] !== undefined || new URL(target).pathname.endsWith('/v1/sign-in');
+    const { sealedFetch } =
+      hasSecret && isExposed(node) ? await import('../../src/platform/transport/sealed-http/fetch.ts') : {};
+    const response = await (sealedFetch?.(node, target, { ...init, signal }) ?? unsealed(target, { ...init, signal }));
+    warnOnce(response.headers.get('hearsay-warning'));
+    return response;
+  };
+}
 
 let lastWarning: string | null = null;
 

@@ -24,7 +24,7 @@ import { keptToken } from './sign-in/kept-token.ts';
 import type { OpenStore } from './leader/leader-term.ts';
 import { PageNetwork } from './platform/network.ts';
 import type * as Seal from './sign-in/seal.ts';
-import { sha256 } from './platform/sha256.ts';
+import { sha256 } from '../platform/auth/sha256.ts';
 import { dialInTheOpen, dialSocket } from './platform/socket.ts';
 import { type LoadedSpaces, type SpacesHome, spacesOnDemand } from './spaces/spaces-of-tab.ts';
 import { pageAgreement } from './store/stand-ins.ts';
@@ -95,7 +95,7 @@ export async function openOn(page: Platform, options: OpenOptions): Promise<Stor
       platform: { ...platform, warn },
       leafSpace: isBound ? await (await import('./spaces/space.ts')).leafSpaceOf(config.space, kept) : null,
       SignIn: seal?.SignIn,
-      primitives: seal?.browserPrimitives,
+      primitives: seal?.portablePrimitives,
       equip: (local, signIn) => {
         const dial = dialOf(
           () => current(own, true),

@@ -4,7 +4,7 @@
  */
 import type { VNode } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
-import { Client } from '../api/client/index.ts';
+import { Client, type ClientError } from '../api/client/index.ts';
 import { html } from './html.ts';
 import { usePoll } from './poll.ts';
 import { SessionContext, sessionOf } from './session.ts';
@@ -31,8 +31,10 @@ function problemOf(error: (Error & { code?: string }) | undefined): string | und
   return error?.code === 'TokenRefused' ? error.message : REFUSALS[error?.code ?? ''];
 }
 
-const detailOf = ({ code, message }: Error & { code?: string }): string =>
-  code === 'Unreachable' || code === 'AnswerInvalid' ? 'This page may be out of date.' : message;
+const detailOf = ({ code, message, facts }: Error & Partial<Pick<ClientError, 'code' | 'facts'>>): string =>
+  (code === 'Unreachable' && !facts?.['cannotEncrypt']) || code === 'AnswerInvalid'
+    ? 'This page may be out of date.'
+    : message;
 
 export function App(): VNode {
   // An object, so that entering the same token again is a new attempt.

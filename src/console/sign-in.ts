@@ -36,9 +36,5 @@ export function SignIn({ problem, onToken }: SignInProps): VNode {
       <pre>hearsay token create ui --mode admin</pre>
       <p class="muted">With <code>--mode read</code>, the console is read-only.</p>
     </form>
-    ${
-      !isSecureContext &&
-      html`<p class="muted small">This connection is not encrypted. Sign in only on a network that you trust.</p>`
-    }
   </main>`;
 }

@@ -30,6 +30,7 @@ import type {
   Topology,
   Usage,
 } from '../types/responses.ts';
+import { isExposed } from '../../platform/transport/sealed-http/contract.ts';
 import { lazyFeed, type RemoteFeeds, remoteFeeds } from './feeds.ts';
 import type { CallOptions } from './requests.ts';
 import { ClientError, idSegment, type SenderOptions, type SendOptions, textOf } from './http.ts';
@@ -40,7 +41,10 @@ import { RemoteSpaces } from './spaces.ts';
 import type { SocketClass } from './watch.ts';
 
 export interface ClientOptions extends SenderOptions {
-  /** The WebSocket class for `watch` with `transport: 'websocket'`. Default: the global one. */
+  /**
+   * The WebSocket class for `watch` with `transport: 'websocket'`, and for encrypted requests to an `http` URL. Default: the global
+   * one. In Node, encrypted requests use the package `ws`.
+   */
   readonly WebSocket?: SocketClass | undefined;
 }
 
@@ -110,7 +114,7 @@ export class Client extends RemoteSpace {
 
   /** Takes the URL of a node, or a list of nodes of one cluster. Makes no request. Throws `InvalidUrl`, `InvalidToken`. */
   constructor(url: string | URL | readonly (string | URL)[], { WebSocket, ...options }: ClientOptions = {}) {
-    const sender = Sender.to([url].flat(), options);
+    const sender = Sender.to([url].flat(), options, WebSocket);
     super(sender, WebSocket);
     this.#sender = sender;
     this.#socketClass = WebSocket;
@@ -254,12 +258,17 @@ export class Client extends RemoteSpace {
     return this.#ask('POST', '/v1/leave', { body: { timeoutMs }, waitMs: timeoutMs ?? LEAVE_WAIT_MS, signal });
   }
 
-  /** Returns a URL from which a browser can download a full backup without a token. It works once, within a minute. */
+  /**
+   * Returns a URL from which a browser can download a full backup without a token. It works once, within a minute. Throws
+   * `InvalidUrl` if the node's URL is neither `https` nor loopback. Use `backup` there.
+   */
   async backupUrl({ signal }: CallOptions = {}): Promise<string> {
     const { url, json } = await this.#sender.ask<{ ticket: string }>('POST', '/v1/backup-tickets', {
       body: {},
       signal,
     });
+    if (isExposed(url))
+      throw new ClientError('InvalidUrl', 'A link would send the backup in clear text. Use backup(), or an https URL.');
     // Only the node that issued the ticket knows it.
     return new URL(`backup-download?ticket=${json.ticket}`, url).href;
   }

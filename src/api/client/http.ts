@@ -1,17 +1,20 @@
 /**
  * The client's HTTP layer for one node: URLs, the token, idle timeouts, response size limits and error mapping. It uses the global
  * `fetch` unless it is given a compatible function. The CLI has two such functions: one for a running node, and one for
- * a store that is open in the CLI's own process.
+ * a store that is open in the CLI's own process. Where the global `fetch` would send a secret across the network in clear
+ * text, the request goes over an encrypted connection instead (src/platform/transport/sealed-http/).
  *
  * Invariants: every request ends in a response or an error. Response buffering is bounded. The token is sent only to
  * the configured node, and redirects are never followed.
  */
-import { HearsayError } from '../../../crdts/errors/error.ts';
+import { hasCode, HearsayError } from '../../../crdts/errors/error.ts';
+import { SIGN_IN_PATH } from '../../platform/auth/jwt.ts';
 import { abortWith } from '../../platform/system/abort.ts';
 import { onAbort } from '../../platform/system/on-abort.ts';
 import type { Json } from '../http/json.ts';
 import { namesIntoQuery, PLACEHOLDER } from '../http/path-names.ts';
 import { reasonOf } from '../../platform/system/network-reason.ts';
+import { isExposed } from '../../platform/transport/sealed-http/contract.ts';
 import type { Chunks, Fetch, FetchInit, FetchResponse } from './fetch.ts';
 import type { Upload } from './upload.ts';
 
@@ -79,7 +82,10 @@ export interface SenderOptions {
    * first request, and again when its token expires or is revoked. Not needed for a node on this machine.
    */
   readonly token?: string | ClientTokenFunction | undefined;
-  /** Default: the global `fetch`. */
+  /**
+   * Sends all requests, with the token in a header, and so is responsible for encrypting them. Default: the global `fetch`, or an
+   * encrypted WebSocket for a token that goes to an `http` URL other than loopback.
+   */
   readonly fetch?: Fetch | undefined;
   /** Aborts all calls of this client. */
   readonly signal?: AbortSignal | undefined;
@@ -149,9 +155,11 @@ export class Endpoint {
   #takesNamesInPath = false;
 
   readonly #token: () => string | undefined;
+  readonly #socketClass: unknown;
 
   /** `token` returns the token to send. Throws `InvalidUrl`. */
-  constructor(url: string | URL, options: SenderOptions, token: () => string | undefined) {
+  constructor(url: string | URL, options: SenderOptions, token: () => string | undefined, socketClass?: unknown) {
+    this.#socketClass = socketClass;
     this.base = nodeUrl(String(url));
     this.#token = token;
     this.options = options;
@@ -211,8 +219,13 @@ export class Endpoint {
   async #open(method: string, target: string, options: AttemptOptions): Promise<Opened> {
     const { body, upload, headers = {}, signal, cancelled, waitMs = 0 } = options;
     const { silenceMs = SILENCE_MS } = this.options;
-    const token = this.#token();
+    const isSignIn = target === SIGN_IN_PATH;
+    // Signing in replaces the token, which may no longer open an encrypted connection.
+    const token = isSignIn ? undefined : this.#token();
     const url = this.#absolute(target);
+    const provided = this.options.fetch;
+    const isSealed = provided === undefined && (token !== undefined || isSignIn) && isExposed(url);
+    const send = isSealed ? this.#sealedFetch : provided;
     const request = {
       method,
       headers: {
@@ -237,8 +250,8 @@ export class Endpoint {
         credentials: 'omit',
       };
       response = await (upload
-        ? (await import('./upload.ts')).sendUpload(this.options.fetch, url, init, upload, idleTimeout)
-        : this.#fetch(url, init));
+        ? (await import('./upload.ts')).sendUpload(send, url, init, upload, idleTimeout, isSealed)
+        : (send ?? fetch)(url, init));
     } catch (error) {
       idleTimeout.end();
       // `fetch` reports an invalid request, such as a non-Latin header, like a network failure. Tell the two apart.
@@ -253,11 +266,10 @@ export class Endpoint {
     throw this.#refusal(response, parseObject(await textOf(chunks, PROBLEM_BYTES_MAX)));
   }
 
-  #fetch(url: string, init: FetchInit): Promise<FetchResponse> {
-    // Call it without a receiver, because a browser's `fetch` throws if it is called as a method.
-    const provided = this.options.fetch;
-    return provided === undefined ? fetch(url, init) : provided(url, init);
-  }
+  readonly #sealedFetch: Fetch = async (url, init) => {
+    const { sealedFetch } = await import('../../platform/transport/sealed-http/fetch.ts');
+    return sealedFetch(this.base, url, init, this.#socketClass as typeof WebSocket | undefined);
+  };
 
   async *#chunksOf({ body }: FetchResponse, idleTimeout: IdleTimeout): AsyncGenerator<Uint8Array, void> {
     try {
@@ -278,6 +290,9 @@ export class Endpoint {
     if (error instanceof ClientError) return error;
     if (idleTimeout.isLost) return this.unreachable(`no response in ${idleTimeout.ms / 1_000} s`, error);
     if (idleTimeout.signal.aborted) return idleTimeout.signal.reason;
+    // An encrypted connection could not be opened.
+    if (error instanceof HearsayError && hasCode(error, ['Unreachable', 'DependencyMissing']))
+      return new ClientError(error.code, error.message, { facts: error.facts, cause: error.cause });
     return this.unreachable(reasonOf(error), error);
   }
 

@@ -43,9 +43,9 @@ export class Sender {
   }
 
   /** Returns the sender for the default space. Throws `InvalidUrl`, `InvalidToken`. */
-  static to(urls: readonly (string | URL)[], options: SenderOptions): Sender {
+  static to(urls: readonly (string | URL)[], options: SenderOptions, socketClass?: unknown): Sender {
     const { token } = options;
-    const failover = new Failover(urls.map((url) => new Endpoint(url, options, () => sender.token)));
+    const failover = new Failover(urls.map((url) => new Endpoint(url, options, () => sender.token, socketClass)));
     if (typeof token !== 'function' && token !== undefined) checkToken(token);
     const fetchToken = typeof token === 'function' ? token : token && isJwt(token) ? () => token : undefined;
     const exchange = async (jwt: string): Promise<IssuedToken> => {

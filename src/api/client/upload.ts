@@ -36,20 +36,21 @@ interface Xhr {
 const browser = globalThis as unknown as { XMLHttpRequest?: new () => Xhr };
 const isBrowser = (): boolean => 'document' in globalThis || 'importScripts' in globalThis;
 
-/** `provided` is the client's option `fetch`. */
+/** `provided` replaces the global `fetch`. With `takesStreams`, it can send a stream in a browser too. */
 export async function sendUpload(
   provided: Fetch | undefined,
   url: string,
   init: FetchInit,
   { contents, sent }: Upload,
   timer: Timer,
+  takesStreams: boolean,
 ): Promise<FetchResponse> {
   const send = (provided ?? fetch) as (url: string, init: object) => Promise<FetchResponse>;
   const progressed = (bytes: number): void => {
     timer.reset();
     sent(bytes);
   };
-  if (!isBrowser()) {
+  if (takesStreams || !isBrowser()) {
     const headers = { ...init.headers, ...('size' in contents && { 'content-length': String(contents.size) }) };
     return send(url, { ...init, headers, body: countedStream(contents, progressed, timer), duplex: 'half' });
   }

@@ -10,6 +10,7 @@
  */
 import { backoffMs } from '../../core/cluster/backoff.ts';
 import { abortWith, pause } from '../../platform/system/abort.ts';
+import { isExposed } from '../../platform/transport/sealed-http/contract.ts';
 import { fromAnswer, type Json } from '../http/json.ts';
 import type { Value } from '../../../crdts/encoding/value.ts';
 import type { TypeName } from '../types/responses.ts';
@@ -178,6 +179,8 @@ function overSocket(sender: Sender, query: Query, provided: SocketClass | undefi
   return async (since, signal) => {
     const tried = new Set<string>();
     for (let url = await sender.urlOf(PATH, { ...query, since }, signal); !tried.has(url + sender.token); ) {
+      // This socket would show the token and the events. An event stream goes over an encrypted WebSocket.
+      if (sender.token !== undefined && isExposed(url)) return overEvents(sender, query)(since, signal);
       // A failed attempt may have renewed the token.
       tried.add(url + sender.token);
       const protocols = [SUBPROTOCOL, ...(sender.token === undefined ? [] : [BEARER + sender.token])];

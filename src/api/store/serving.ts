@@ -20,7 +20,8 @@ import type { ApiSpace } from '../types/api-spaces.ts';
 import { runningNodeOf } from '../types/running-node.ts';
 import type { PortFacts } from '../types/warnings.ts';
 import { answerWithoutUpgrade, closeHttpServer, createHttpServer, listen } from '../http/server/server.ts';
-import { watchSockets } from '../http/streams/sockets.ts';
+import { SealedServer } from '../http/server/sealed.ts';
+import { type Upgrade, watchSockets } from '../http/streams/sockets.ts';
 import { OwnerToken } from '../http/server/owner-token.ts';
 import { StallWatch } from '../http/server/stall-watch.ts';
 import { HttpMeter } from '../../platform/telemetry/http-meter.ts';
@@ -102,11 +103,15 @@ export async function serve(
   const server = createHttpServer(where.console === true ? withConsole : api, certificate);
   server.on('request', (request) => pages.noticeLostUpgrade(request));
   const peersMax = Math.min(connectionsMax, Math.floor(PEERS_SHARE * openFilesMax()));
+  const sealed = new SealedServer({
+    keys: keyring === null || owner === undefined ? undefined : () => [...keyring.all(), owner.key],
+    refusalOf: (request) => pages.refusalOf(request),
+  });
   const sync = attachSyncServer(server, {
     accept,
     refusalOf: (request) => pages.refusalOf(request),
     answerOther: (request, socket, head) => answerWithoutUpgrade(server, request, socket, head),
-    upgradeOther: watchSockets(api),
+    upgradeOther: apiUpgrades(server, api, sealed),
     connectionsMax: peersMax,
     hasUsers: keyring !== null,
   });
@@ -125,12 +130,13 @@ export async function serve(
     stopRenewals?.();
     if (stopApp) await stopApp();
     owner?.end();
+    sealed.close();
     await Promise.all([redis?.close(), ...servers.map((each) => closeHttpServer(each, api))]);
   };
   if (where.console === true) consolePort = listening.port;
   try {
     if (typeof where.console === 'number') {
-      const own = consoleServer(withConsole, certificate);
+      const own = consoleServer(withConsole, certificate, sealed);
       consolePort = (await listen(own, { host, port: where.console })).port;
       servers.push(own);
     }
@@ -169,13 +175,19 @@ export async function serve(
   return { ...listening, consolePort, redisPort, meter, sync, invitations, facts, close };
 }
 
+/** Takes the API's WebSockets: watches, and the tunnels of encrypted requests. */
+function apiUpgrades(server: Server, api: Api, sealed: SealedServer): Upgrade {
+  const watch = watchSockets(api);
+  return (...upgrade) => watch(...upgrade) || sealed.upgrade(server, ...upgrade);
+}
+
 /** Serves the console and the API, but no app and no peers. */
-function consoleServer(api: Api, certificate: Certificate | undefined): Server {
+function consoleServer(api: Api, certificate: Certificate | undefined, sealed: SealedServer): Server {
   const server = createHttpServer(api, certificate, CONSOLE_CONNECTIONS_MAX / 2);
   server.maxConnections = CONSOLE_CONNECTIONS_MAX;
-  const watch = watchSockets(api);
+  const upgrade = apiUpgrades(server, api, sealed);
   return server.on('upgrade', (request, socket, head) => {
-    if (!watch(request, socket, head)) answerWithoutUpgrade(server, request, socket, head);
+    if (!upgrade(request, socket, head)) answerWithoutUpgrade(server, request, socket, head);
   });
 }
 

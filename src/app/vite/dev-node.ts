@@ -33,6 +33,7 @@ import { withIdentify } from '../../runtime/leaves/oidc/options.ts';
 import type { OpenOptions } from '../../runtime/options/options.ts';
 import type { Store } from '../../api/store/store.ts';
 import { SYNC_PATH } from '../../platform/transport/contract.ts';
+import { SEALED_PATH } from '../../platform/transport/sealed-http/contract.ts';
 import { callListener } from '../../platform/system/listeners.ts';
 import { isAllowedHost } from './allowed-hosts.ts';
 import { type DevSignIn, tokenRoute } from './dev-sign-in.ts';
@@ -155,7 +156,7 @@ function attach(server: Server, options: DevNodeOptions, files: ServerFiles): vo
     else next();
   });
   httpServer.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
-    if (request.url?.split('?', 1)[0] !== SYNC_PATH) return;
+    if (![SYNC_PATH, SEALED_PATH].includes(request.url?.split('?', 1)[0] ?? '')) return;
     socket.on('error', () => {});
     const isHostSafe =
       options.key !== undefined || needsOwnKey(options) || isAllowedHost(request, settingsOf(server).allowedHosts);

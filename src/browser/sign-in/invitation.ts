@@ -6,7 +6,8 @@
  */
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import { openToken, proofOf } from '../../platform/auth/invitation-proof.ts';
-import { browserPrimitives } from '../platform/primitives.ts';
+import { portablePrimitives } from '../../platform/auth/portable-primitives.ts';
+import { isExposed } from '../../platform/transport/sealed-http/contract.ts';
 import { keptToken, placeOf } from './kept-token.ts';
 
 const INVITE = /[#&]invite=(hi1_[\w-]+)/;
@@ -46,6 +47,11 @@ function storageOfPage(): Storage | undefined {
 
 type Answer = { readonly token: string } | { readonly code: string; readonly detail: string };
 
+const NO_PROOFS: Answer = {
+  code: 'InvitationRefused',
+  detail: 'The node would take the invitation only in clear text. Upgrade it, then open the link again.',
+};
+
 /** Returns the path prefix of the node that serves the page, taken from `join`. */
 function prefixOf(join: readonly string[]): string {
   const own = join.map((text) => new URL(text)).find(({ host }) => host === globalThis.location.host);
@@ -64,13 +70,14 @@ async function redeem(prefix: string, code: string, name: string): Promise<Answe
       ...(keptToken(name) !== undefined && { signal: AbortSignal.timeout(PATIENCE_MS) }),
     });
   try {
-    const response = await post({ code: proofOf(browserPrimitives, code), isProof: true });
+    const response = await post({ code: proofOf(portablePrimitives, code), isProof: true });
     if (prefix !== '' && response.status === 404) return null;
     // A member of 0.6.0 takes no proof.
+    if (response.status === 400 && isExposed(globalThis.location.origin)) return NO_PROOFS;
     if (response.status === 400) return (await (await post({ code })).json()) as Answer;
     const answer = (await response.json()) as Answer;
     if (!('token' in answer)) return answer;
-    const token = openToken(browserPrimitives, code, answer.token);
+    const token = openToken(portablePrimitives, code, answer.token);
     return token === undefined ? null : { token };
   } catch {
     return null;

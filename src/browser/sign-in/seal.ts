@@ -7,18 +7,18 @@ import * as dialer from '../../platform/transport/seal-dialer.ts';
 import type { SealSelf } from '../../platform/transport/seal-dialer.ts';
 import { parseToken, type Token } from '../../platform/auth/token.ts';
 import { check } from '../../platform/system/checks.ts';
-import { browserPrimitives } from '../platform/primitives.ts';
+import { portablePrimitives } from '../../platform/auth/portable-primitives.ts';
 
 export { SignIn, userOf } from '../../runtime/leaves/sign-in.ts';
 export { checkAllSent, checkReturned, destroyStore } from '../../api/store/destroying.ts';
 export { destroyPage, guardViews } from '../storage/erase.ts';
 export { invitedToken } from './invitation.ts';
-export { browserPrimitives };
+export { portablePrimitives };
 export { TokenRelay } from './token-relay.ts';
 
 /** Wraps `dial` for a `Mesh`, so that each connection authenticates with `token` and is encrypted. */
 export const sealedDial = (dial: DialOnce, token: Token, self: () => SealSelf): ReturnType<typeof dialer.sealedDial> =>
-  dialer.sealedDial(dial, { primitives: browserPrimitives, credentials: { kind: 'leaf', token }, self });
+  dialer.sealedDial(dial, { primitives: portablePrimitives, credentials: { kind: 'leaf', token }, self });
 
 /** Parses the `token` option. Throws `InvalidOption` or `InvalidToken`. */
 export function tokenOf(text: unknown): Token {

@@ -5,7 +5,7 @@ import { memorySpaces } from '../../api/store/device/memory-spaces.ts';
 import { shareDial } from '../../api/store/device/shared-dial.ts';
 import type { LeafDial } from '../../api/store/features/feature.ts';
 import { leafFiles } from '../../api/store/features/leaf-files.ts';
-import { sha256 } from '../platform/sha256.ts';
+import { sha256 } from '../../platform/auth/sha256.ts';
 import type { FeaturesOf, SpacesHome } from './spaces-of-tab.ts';
 
 /** Throws `StorageClosed`. */

@@ -1,11 +1,13 @@
 /** The Health page: the findings of `hearsay doctor`, charts of the node's metrics, and a backup download. */
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import type { Finding } from '../../api/client/index.ts';
+import type { Client, Finding } from '../../api/client/index.ts';
+import { isExposed } from '../../platform/transport/sealed-http/contract.ts';
 import { formatBytes, formatDuration, plural } from '../format.ts';
 import { html } from '../html.ts';
 import { lazy } from '../lazy.ts';
 import { usePoll } from '../poll.ts';
+import { saveFile } from '../save-file.ts';
 import { useSession } from '../session.ts';
 import { Empty, ErrorNotice, Loading, PageHeader } from '../states.ts';
 import { useHistory } from './recorder.ts';
@@ -97,11 +99,16 @@ function Charts(): VNode {
 
 function Backup(): VNode {
   const { client, isAdmin } = useSession();
-  const [outcome, setOutcome] = useState<Error | 'started'>();
+  const [outcome, setOutcome] = useState<Error | 'reading' | 'started'>();
   const download = async (): Promise<void> => {
     try {
-      // The browser streams the response to a file, and marks the download as failed if the response is cut short.
-      Object.assign(document.createElement('a'), { href: await client.backupUrl(), download: '' }).click();
+      if (isExposed(client.url)) {
+        setOutcome('reading');
+        await saveBackup(client);
+      } else {
+        // The browser streams the response to a file, and marks the download as failed if the response is cut short.
+        Object.assign(document.createElement('a'), { href: await client.backupUrl(), download: '' }).click();
+      }
       setOutcome('started');
     } catch (error) {
       setOutcome(error as Error);
@@ -115,14 +122,40 @@ function Backup(): VNode {
       </div>
       ${
         isAdmin
-          ? html`<button class="primary" onClick=${download}>Download backup</button>`
+          ? html`<button class="primary" onClick=${download} disabled=${outcome === 'reading'}>Download backup</button>`
           : html`<span class="badge">Needs an admin token</span>`
       }
     </header>
     ${
       outcome === 'started'
         ? html`<p class="notice info" role="status">The download has started. Your browser's list of downloads shows whether it completes.</p>`
-        : html`<${ErrorNotice} error=${outcome} />`
+        : outcome === 'reading'
+          ? html`<p class="notice info" role="status">Reading the backup. Keep this tab open until the download starts.</p>`
+          : html`<${ErrorNotice} error=${outcome} />`
     }
   </section>`;
+}
+
+/** How much of a backup the page holds before it becomes a Blob, which the browser may keep on disk. */
+const PART_BYTES = 8 * 2 ** 20;
+
+/** A link would fetch the backup in clear text, so the page reads it over the client's encrypted connection. */
+async function saveBackup(client: Client): Promise<void> {
+  const { node } = await client.status();
+  const parts: Blob[] = [];
+  let [chunks, bytes] = [[] as BlobPart[], 0];
+  for await (const chunk of await client.backup()) {
+    chunks.push(chunk as BlobPart);
+    if ((bytes += chunk.length) < PART_BYTES) continue;
+    parts.push(new Blob(chunks));
+    [chunks, bytes] = [[], 0];
+  }
+  const file = new Blob([...parts, ...chunks]);
+  // A Blob for which the browser has no room fails only when it is read.
+  await file
+    .slice(-1)
+    .arrayBuffer()
+    .catch(() => Promise.reject(new Error('The browser has no room for the backup. Use "hearsay backup".')));
+  const time = new Date().toISOString().replace(/[-:]|\.\d+/g, '');
+  saveFile(file, `hearsay-${node.slice(0, 8)}-${time}.backup`);
 }

@@ -2,7 +2,7 @@
  * The cryptographic primitives for sealed connections and tokens. They are passed in, because a web page has no
  * `node:crypto`, and a page served over plain HTTP has no `crypto.subtle` either.
  *
- * The implementations are node-primitives.ts and src/browser/platform/primitives.ts. test/quick/browser/primitives.test.ts checks that
+ * The implementations are node-primitives.ts and portable-primitives.ts. test/quick/browser/primitives.test.ts checks that
  * they give identical results. All functions are synchronous and neither modify nor keep their arguments. The caller
  * owns the results.
  */

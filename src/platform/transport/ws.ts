@@ -85,7 +85,7 @@ export interface SyncServer {
 const CLOSE_TIMEOUT_MS = 1_000;
 
 /** The type declarations of ws do not have `closeTimeout` yet. */
-const SOCKET_OPTIONS = {
+export const SOCKET_OPTIONS = {
   perMessageDeflate: false,
   maxPayload: MESSAGE_BYTES_MAX,
   closeTimeout: CLOSE_TIMEOUT_MS,
@@ -283,7 +283,7 @@ export function dialWebSocket(
   };
 }
 
-class WsConnection implements Connection {
+export class WsConnection implements Connection {
   readonly remote: string;
   readonly #socket: WebSocket;
   readonly #stream: Duplex | undefined;
@@ -393,7 +393,7 @@ function isOffered(header: string | undefined): boolean {
   return header?.split(',').some((name) => name.trim() === SUBPROTOCOL) ?? false;
 }
 
-function addressOf({ socket: { remoteAddress, remotePort } }: IncomingMessage): string {
+export function addressOf({ socket: { remoteAddress, remotePort } }: IncomingMessage): string {
   // The system reports no address for a socket that the peer has already closed.
   if (remoteAddress === undefined) return 'a disconnected peer';
   return remoteAddress.includes(':') ? `[${remoteAddress}]:${remotePort}` : `${remoteAddress}:${remotePort}`;

@@ -2,6 +2,7 @@
  * A leaf's side of sign-in with a provider: sends the JWT to a member, and gets a user token (oidc/exchange.ts).
  *
  * The JWT goes only to the addresses in `join`, never to one that a peer has advertised, and redirects are not followed.
+ * Where plain HTTP would show it, it goes through an anonymous tunnel (src/platform/transport/sealed-http/contract.ts).
  * Each address gets a head start, which ends early if it fails. So a frozen member delays a sign-in only briefly.
  */
 import { HearsayError } from '../../../crdts/errors/error.ts';
@@ -9,9 +10,13 @@ import { SIGN_IN_PATH } from '../../platform/auth/jwt.ts';
 import { abortWith } from '../../platform/system/abort.ts';
 import type { Timer } from '../../platform/system/timers.ts';
 import { SYNC_PATH } from '../../platform/transport/contract.ts';
+import { isExposed } from '../../platform/transport/sealed-http/contract.ts';
+import type { SealedInit } from '../../platform/transport/sealed-http/exchange.ts';
 import { syncUrls } from '../../platform/transport/sync-url.ts';
 
 const HEAD_START_MS = 2_000;
+/** The answer is a token or an error, of a few kB. */
+const ANSWER_CHARS_MAX = 2 ** 20;
 
 /**
  * True if a member has refused the JWT, so that only another one can help. An unknown key does not count: the provider
@@ -64,17 +69,24 @@ async function post(url: string, jwt: string, signal: AbortSignal): Promise<stri
     const text = `No member responds at ${url}. Check the network, and that a proxy and --cors allow the request.`;
     throw new HearsayError('Unreachable', text, { url }, cause);
   };
-  const answer = await fetch(url, {
-    method: 'POST',
-    headers: { 'content-type': 'application/json' },
-    body: JSON.stringify({ token: jwt }),
-    redirect: 'error',
-    signal,
-  })
-    .then((response) => response.json())
-    .catch(unreachable);
+  const headers = { 'content-type': 'application/json' };
+  const init = { method: 'POST', headers, body: JSON.stringify({ token: jwt }), redirect: 'error', signal } as const;
+  const asked = isExposed(url) ? askSealed(url, init) : fetch(url, init).then((response) => response.json());
+  const answer = await asked.catch((cause) =>
+    cause instanceof HearsayError ? Promise.reject(cause) : unreachable(cause),
+  );
   const { token, code, detail, facts } = Object(answer) as Record<string, unknown>;
   if (typeof token === 'string') return token;
   if (typeof code !== 'string' || typeof detail !== 'string') return unreachable();
   throw new HearsayError(code, detail, Object(facts) as Record<string, unknown>);
+}
+
+async function askSealed(url: string, init: SealedInit): Promise<unknown> {
+  const { sealedFetch } = await import('../../platform/transport/sealed-http/fetch.ts');
+  const { body } = await sealedFetch(new URL('..', url), url, init);
+  const decoder = new TextDecoder();
+  let text = '';
+  for await (const chunk of body ?? [])
+    if ((text += decoder.decode(chunk, { stream: true })).length > ANSWER_CHARS_MAX) break;
+  return JSON.parse(text);
 }

@@ -1,7 +1,7 @@
 /** A page's cryptography matches Node's byte for byte: each decrypts what the other has encrypted. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { browserPrimitives as page } from '../../../src/browser/platform/primitives.ts';
+import { portablePrimitives as page } from '../../../src/platform/auth/portable-primitives.ts';
 import { nodePrimitives as node } from '../../../src/platform/auth/node-primitives.ts';
 
 const bytes = (minLength: number, maxLength = minLength): fc.Arbitrary<Uint8Array> =>

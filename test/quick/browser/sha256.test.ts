@@ -1,7 +1,7 @@
 /** A page's SHA-256 equals Node's. Otherwise their fingerprints of the same data would differ. */
 import { createHash } from 'node:crypto';
 import { expect, test } from 'vitest';
-import { sha256 } from '../../../src/browser/platform/sha256.ts';
+import { sha256 } from '../../../src/platform/auth/sha256.ts';
 
 const hexOf = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex');
 const expected = (bytes: Uint8Array): string => createHash('sha256').update(bytes).digest('hex');

@@ -105,6 +105,10 @@ const TEXT = 'src/api/text/';
 const DISK_SPACE = 'src/platform/storage/disk-space.ts';
 /** And this one, so that `start` prints the addresses that the node advertises. */
 const ADDRESSES = 'src/platform/discovery/addresses.ts';
+/** And this folder, so that commands encrypt their requests as the client does. */
+const SEALED_HTTP = 'src/platform/transport/sealed-http/';
+/** Published only inside bundles, like the code of pages. */
+const PORTABLE_PRIMITIVES = 'src/platform/auth/portable-primitives.ts';
 /** And these, so that a command finds the owner's token without loading the library. */
 const OWNER = ['src/api/store/as-owner.ts', 'src/platform/auth/owner.ts'];
 
@@ -232,7 +236,7 @@ function mayReach(path: string, layer: number, imported: string): boolean {
   const target = posix.join(posix.dirname(path), imported);
   if (
     path.startsWith('bin/') &&
-    [DIAGNOSIS, TEXT, DISK_SPACE, ADDRESSES, ...OWNER].some((folder) => target.startsWith(folder))
+    [DIAGNOSIS, TEXT, DISK_SPACE, ADDRESSES, SEALED_HTTP, ...OWNER].some((folder) => target.startsWith(folder))
   )
     return true;
   if (OUTSIDE.test(path)) return publicEntries.includes(target) || topFolder(target) === topFolder(path);
@@ -453,7 +457,10 @@ describe('the sources', () => {
       // What a page runs is published as a bundle, with these in it.
       .filter(({ path, imported = '' }) => !(path.startsWith('src/console/') && packageOf(imported) in bundled))
       .filter(({ path, imported = '' }) => !(path.startsWith('bin/import/') && packageOf(imported) === 'csv-parse'))
-      .filter(({ path, imported = '' }) => !(path.startsWith(IN_A_PAGE) && packageOf(imported) in bundled));
+      .filter(
+        ({ path, imported = '' }) =>
+          !((path.startsWith(IN_A_PAGE) || path === PORTABLE_PRIMITIVES) && packageOf(imported) in bundled),
+      );
     expect(unpromised).toEqual([]);
   });
 });

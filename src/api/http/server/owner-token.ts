@@ -12,13 +12,15 @@ import type { IncomingMessage } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { createToken } from '../../../platform/auth/issuer.ts';
-import { generateKey } from '../../../platform/auth/key.ts';
+import { type ClusterKey, generateKey } from '../../../platform/auth/key.ts';
 import { nodePrimitives } from '../../../platform/auth/node-primitives.ts';
 import { isOnThisMachine, OWNER_FILE, OWNER_HEADER, ownerProof, readOwnerToken } from '../../../platform/auth/owner.ts';
 import type { Logger } from '../../../runtime/node/logger.ts';
 
 export class OwnerToken {
-  readonly #text = createToken(generateKey(), { mode: 'admin', prefixes: [''], expiresMs: null }).text();
+  /** Only this token is made with it. It lets the token open an encrypted connection (sealed.ts). */
+  readonly key: ClusterKey = generateKey();
+  readonly #text = createToken(this.key, { mode: 'admin', prefixes: [''], expiresMs: null }).text();
   readonly #dir: string | null;
   readonly #logger: Logger;
   #temporaryDir: string | undefined;
@@ -39,6 +41,8 @@ export class OwnerToken {
 
   /** Returns the response header for a program on this machine that asks for the file, and otherwise no header. */
   headersFor({ headers, socket }: IncomingMessage): Readonly<Record<string, string>> {
+    // A tunnel (sealed.ts) has no local address, and a proxy cannot remove the headers of its requests.
+    if (socket.localAddress === undefined) return {};
     if (this.#hasEnded || !headers.connection?.includes(OWNER_HEADER) || !isOnThisMachine(socket)) return {};
     if (this.#file === undefined || readOwnerToken(this.#file) !== this.#text) this.#save();
     if (this.#file === undefined) return {};

@@ -4,6 +4,7 @@ import { useEffect, useState } from 'preact/hooks';
 import type { Page, RemoteSpace } from '../../../api/client/index.ts';
 import { plural } from '../../format.ts';
 import { html } from '../../html.ts';
+import { saveFile } from '../../save-file.ts';
 import { usePoll } from '../../poll.ts';
 import { hrefOf, navigate } from '../../router.ts';
 import { useSession } from '../../session.ts';
@@ -94,7 +95,7 @@ export function Download({ selection }: { readonly selection: Selection }): VNod
   const { state, result, error, start, cancel } = useJob<Csv>();
   async function* download(signal: AbortSignal): AsyncGenerator<Csv, void> {
     for await (const { file, ...progress } of csvOf(selection, signal)) {
-      if (file !== undefined && !signal.aborted) saveFile(file.text, selection.prefix);
+      if (file !== undefined && !signal.aborted) saveCsv(file.text, selection.prefix);
       yield { ...progress, ...(file && { file: { ...file, text: '' } }) };
     }
   }
@@ -111,12 +112,7 @@ export function Download({ selection }: { readonly selection: Selection }): VNod
     <${ErrorNotice} error=${error} />`;
 }
 
-/** A browser may read the file only after the user has chosen where to save it. */
-const FILE_KEPT_MS = 5 * 60_000;
-
-function saveFile(text: string, prefix: string): void {
-  const href = URL.createObjectURL(new Blob([text], { type: 'text/csv' }));
+function saveCsv(text: string, prefix: string): void {
   const name = prefix.match(/[\p{L}\p{N}]+/gu)?.join('-') ?? 'rows';
-  Object.assign(document.createElement('a'), { href, download: `${name.slice(0, 100)}.csv` }).click();
-  setTimeout(() => URL.revokeObjectURL(href), FILE_KEPT_MS);
+  saveFile(new Blob([text], { type: 'text/csv' }), `${name.slice(0, 100)}.csv`);
 }

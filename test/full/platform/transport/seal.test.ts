@@ -6,7 +6,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo, Socket } from 'node:net';
 import fc from 'fast-check';
 import { afterEach, describe, expect, test, vi } from 'vitest';
-import { browserPrimitives } from '../../../../src/browser/platform/primitives.ts';
+import { portablePrimitives } from '../../../../src/platform/auth/portable-primitives.ts';
 import { type Connection, MESSAGE_BYTES_MAX } from '../../../../src/platform/transport/contract.ts';
 import { memoryNetwork } from '../../../support/network/memory-transport.ts';
 import { Initiator, Responder } from '../../../../src/platform/transport/noise.ts';
@@ -252,7 +252,7 @@ const overSealedWs: OpenTransport = async (accept) => {
 };
 
 transportContract('sealed memory', overSealedMemory(nodePrimitives, asMember()));
-transportContract('sealed memory, from a web page', overSealedMemory(browserPrimitives, asLeaf()));
+transportContract('sealed memory, from a web page', overSealedMemory(portablePrimitives, asLeaf()));
 transportContract('sealed ws', overSealedWs);
 
 // ---------------------------------------------------------------- who is who
@@ -408,7 +408,7 @@ describe('[seal] authentication', () => {
 });
 
 describe('[seal] a leaf in a web page', () => {
-  const primitives = browserPrimitives;
+  const primitives = portablePrimitives;
 
   test('is authenticated by its token, and exchanges messages with a member', async () => {
     const token = tokenOf({ mode: 'write', prefixes: ['é', '漢'], expiresMs: 2_000_000 });

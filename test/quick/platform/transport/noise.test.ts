@@ -1,6 +1,6 @@
 /** The handshake's cryptography, against the published test vectors. */
 import { describe, expect, test } from 'vitest';
-import { browserPrimitives } from '../../../../src/browser/platform/primitives.ts';
+import { portablePrimitives } from '../../../../src/platform/auth/portable-primitives.ts';
 import { FRAMES_MAX, Initiator, Opener, Responder, Sealer } from '../../../../src/platform/transport/noise.ts';
 import { nodePrimitives } from '../../../../src/platform/auth/node-primitives.ts';
 
@@ -38,7 +38,7 @@ const VECTOR = {
 
 describe.each([
   ['Node', nodePrimitives],
-  ['a page', browserPrimitives],
+  ['a page', portablePrimitives],
 ])('with the primitives of %s', (_, primitives) => {
   describe('NNpsk0', () => {
     test('matches the published test vectors byte for byte', () => {

@@ -1,5 +1,5 @@
 /**
- * The cryptographic primitives (auth/primitives.ts) for browsers. They use plain JavaScript libraries, because pages
+ * The cryptographic primitives (primitives.ts) for pages and the HTTP client. They use plain JavaScript libraries, because pages
  * served over plain HTTP from another machine have no `crypto.subtle`. Random bytes come from `crypto.getRandomValues`,
  * which all pages have.
  *
@@ -16,8 +16,8 @@
 import { equalBytes } from '@noble/ciphers/utils.js';
 import { montgomery } from '@noble/curves/abstract/montgomery.js';
 import { concat } from '../../../crdts/encoding/bytes.ts';
-import { portableCipher } from '../../platform/auth/portable-cipher.ts';
-import type { Primitives } from '../../platform/auth/primitives.ts';
+import { portableCipher } from './portable-cipher.ts';
+import type { Primitives } from './primitives.ts';
 import { BLOCK_BYTES, sha256 } from './sha256.ts';
 
 const encoder = new TextEncoder();
@@ -32,7 +32,7 @@ function hmac(key: Uint8Array, bytes: Uint8Array): Uint8Array {
   return hash(0x5c, hash(0x36, bytes));
 }
 
-export const browserPrimitives: Primitives = {
+export const portablePrimitives: Primitives = {
   randomBytes,
 
   sha256: (...parts) => sha256(concat(parts)),
