@@ -3,11 +3,10 @@
  * can read the file at any time.
  */
 import { fchmodSync, fstatSync } from 'node:fs';
-import { open, realpath, rename, rm, stat, writeFile } from 'node:fs/promises';
-import { basename, dirname } from 'node:path';
+import { chmod, open, realpath, rename, rm, stat, writeFile } from 'node:fs/promises';
+import { dirname } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { shortageAt } from '../../src/platform/storage/disk-space.ts';
-import { closeToOthers, OWNER_ONLY } from '../../src/platform/storage/lmdb/owner.ts';
 import { EXIT, Failure } from './failure.ts';
 import { note } from './output.ts';
 import { syncDirectory } from '../system/sync-directory.ts';
@@ -22,6 +21,7 @@ export interface Earlier {
   readonly supersedes: (kept: string) => Promise<boolean>;
 }
 
+const OWNER_ONLY = 0o600;
 /** Beyond this, the command fails. Nobody is looking at the kept files then, and they would fill the disk. */
 const KEPT_MAX = 100;
 
@@ -92,7 +92,8 @@ async function keepEarlier(file: string, { reason, isEmpty, supersedes }: Earlie
     kept = `${first}-${number}`;
   }
   await renameWhenFree(file, kept);
-  await closeToOthers(dirname(kept), [basename(kept)]);
+  // It may be another user's, or on a disk without modes.
+  await chmod(kept, OWNER_ONLY).catch(() => {});
   note(
     `${reason}, so the earlier ${file} is kept as ${kept}.`,
     isEmpty

@@ -107,6 +107,8 @@ const DISK_SPACE = 'src/platform/storage/disk-space.ts';
 const ADDRESSES = 'src/platform/discovery/addresses.ts';
 /** And this folder, so that commands encrypt their requests as the client does. */
 const SEALED_HTTP = 'src/platform/transport/sealed-http/';
+/** And these, so that a command reads a schema and a backup file as a node does, before it writes or replaces data. */
+const READERS = ['src/core/schema/catalog.ts', 'src/core/schema/described-field.ts', 'src/runtime/backup/coverage.ts'];
 /** Published only inside bundles, like the code of pages. */
 const PORTABLE_PRIMITIVES = 'src/platform/auth/portable-primitives.ts';
 /** And these, so that a command finds the owner's token without loading the library. */
@@ -236,7 +238,9 @@ function mayReach(path: string, layer: number, imported: string): boolean {
   const target = posix.join(posix.dirname(path), imported);
   if (
     path.startsWith('bin/') &&
-    [DIAGNOSIS, TEXT, DISK_SPACE, ADDRESSES, SEALED_HTTP, ...OWNER].some((folder) => target.startsWith(folder))
+    [DIAGNOSIS, TEXT, DISK_SPACE, ADDRESSES, SEALED_HTTP, ...OWNER, ...READERS].some((folder) =>
+      target.startsWith(folder),
+    )
   )
     return true;
   if (OUTSIDE.test(path)) return publicEntries.includes(target) || topFolder(target) === topFolder(path);
