@@ -224,6 +224,7 @@ export type { StoreStatus } from './api/types/status.ts';
 export { open } from './api/store/open.ts';
 export type {
   ListSpacesOptions,
+  OpenSpaceOptions,
   Placement,
   SpaceChange,
   SpacesOperator,

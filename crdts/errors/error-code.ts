@@ -205,8 +205,8 @@ export type ErrorCode =
   /** The call requires more copies than there are members. Remedy: Require fewer, or add members. */
   | 'QuorumImpossible'
   /**
-   * The node does not hold the space and reaches no member that serves it. Nothing was written.
-   * Remedy: Retry, or write with `sloppy`.
+   * The node has no complete copy of the space, and reaches no member that serves it. Nothing was written.
+   * Remedy: Retry, or open and write with `sloppy`.
    */
   | 'SpaceUnavailable'
   /**
@@ -366,7 +366,10 @@ export type ErrorCode =
   | 'Internal'
   /** The node is shutting down. Remedy: Use another node. */
   | 'Closing'
-  /** This node is leaving the cluster and refuses writes. Remedy: Write to another node. */
+  /**
+   * This node is leaving its cluster, has left it, or was removed. It refuses writes.
+   * Remedy: Write to another node. Restart a removed one with `--rejoin`.
+   */
   | 'Leaving'
   /**
    * The node has not caught up with its cluster yet, or is building an index that a write rule needs. For `/readyz`, it may also be closing or have failed.

@@ -22,6 +22,7 @@ import { MOVE_ROUTE } from './routes/move.ts';
 import { NODE_ROUTES } from './routes/node.ts';
 import { RECOVERY_ROUTES } from './routes/recovery.ts';
 import { RIGHTS_ROUTE, SPACE_RIGHTS_ROUTE } from './routes/rights.ts';
+import { afterFirstSync } from './first-sync.ts';
 import { agreedInSpace, inSpace, SPACES_ROUTES } from './routes/spaces.ts';
 import { SPACE_USAGE_ROUTE, USAGE_ROUTES } from './routes/usage.ts';
 import { RESOLVE_ROUTE } from './routes/resolve.ts';
@@ -43,14 +44,11 @@ const DOCUMENT_ROUTE: Route = {
   handle: () => ({ shared: (document ??= Buffer.from(`${JSON.stringify(documentOf(ROUTES))}\n`)) }),
 };
 
+const VALUE_ROUTES = [...KEY_ROUTES, RESOLVE_ROUTE, ...ROW_ROUTES, ...STOCK_ROUTES, BATCH_ROUTE, ...FILE_ROUTES];
+
 /** The routes that every named space has too. */
 const DATA_ROUTES = [
-  ...KEY_ROUTES,
-  RESOLVE_ROUTE,
-  ...ROW_ROUTES,
-  ...STOCK_ROUTES,
-  BATCH_ROUTE,
-  ...FILE_ROUTES,
+  ...VALUE_ROUTES,
   ...INSPECT_ROUTES,
   ...MAINTENANCE_ROUTES.map(forUsers),
   ...BACKUP_ROUTES,
@@ -58,12 +56,7 @@ const DATA_ROUTES = [
 ].map(withBackup);
 
 export const ROUTES: readonly Route[] = [
-  ...KEY_ROUTES,
-  RESOLVE_ROUTE,
-  ...ROW_ROUTES,
-  ...STOCK_ROUTES,
-  BATCH_ROUTE,
-  ...FILE_ROUTES,
+  ...VALUE_ROUTES.map(afterFirstSync),
   ...AGREED_ROUTES,
   ...AGREEMENT_ROUTES,
   ...GATEWAY_ROUTES,

@@ -157,8 +157,7 @@ export class Access {
     replica.engine.lists.capacity = COUNTED_LISTS_MAX;
     const catalog = (): Catalog => new Catalog(schemaOf(store)?.known.lastReadable() ?? [], space);
     const beforeWrite = (): void => {
-      // HTTP takes such a write and adds a warning. A reply of Redis has no place for one.
-      if (node.isRemoved) throw new RedisError('READONLY This node was removed from its cluster. Use another one');
+      node.checkGuards();
       if (space !== undefined && !spaces.has(space)) spaces.countCreation(space, caller.token!);
     };
     const permits = this.#permits;

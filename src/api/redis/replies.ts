@@ -87,6 +87,7 @@ const KINDS: Readonly<Record<string, string>> = {
   TokenRefused: 'WRONGPASS',
   TokenExpired: 'WRONGPASS',
   TokenRevoked: 'WRONGPASS',
+  Leaving: 'READONLY',
   QuorumNotReached: 'NOREPLICAS',
   QuorumImpossible: 'NOREPLICAS',
 };

@@ -272,6 +272,7 @@ class LocalStore implements StoreBackend {
     this.space.checkOpen();
     for (const feature of features) feature.checkRemoval?.(id);
     node.disk.checkRoom();
+    node.checkGuards();
     node.change((replica, at) => replica.admin.remove(id, isForced, at, isReplaced));
     await node.disk.limited(node.flush());
   }
@@ -285,6 +286,7 @@ class LocalStore implements StoreBackend {
     const key = this.space.config.keyring?.current.id;
     node.disk.checkRoom();
     const listed = { ...token.claims, name, namesDevice: namesDevice === true };
+    node.checkGuards();
     node.change((replica, at) => replica.admin.noteToken({ ...listed, createdMs: at.wallMs }, at, key));
     await node.disk.limited(node.flush());
     return token.text();
@@ -315,6 +317,7 @@ class LocalStore implements StoreBackend {
     this.space.checkOpen();
     // There is no `checkRoom` here. A revocation must work on a nearly full disk, because the token's holder may be the
     // one who fills it.
+    node.checkGuards();
     node.change((replica, at) => replica.admin.revoke(id, at));
     await node.disk.limited(node.flush());
   }

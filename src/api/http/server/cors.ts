@@ -11,7 +11,7 @@ const HEADERS_IN =
   'authorization, content-type, hearsay-session, idempotency-key, if-match, if-none-match, if-range, last-event-id, range, x-request-id';
 /** Response headers that a page may read, beyond the CORS safelist. */
 const HEADERS_OUT =
-  'accept-ranges, allow, content-disposition, content-range, etag, hearsay-session, hearsay-warning, retry-after, www-authenticate, x-request-id';
+  'accept-ranges, allow, content-disposition, content-range, etag, hearsay-session, retry-after, www-authenticate, x-request-id';
 
 /** How long a browser may cache a preflight response, in seconds. */
 const MAX_AGE_S = 600;

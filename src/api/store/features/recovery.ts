@@ -64,6 +64,7 @@ export function memberRecovery(space: LocalSpace, randomBytes: (count: number) =
   };
 
   const write = async (window: RecoveryWindow): Promise<void> => {
+    node.checkGuards();
     node.change((_, at) => replica.admin.writeSystem(setWindow(window), at));
     await node.disk.limited(node.flush());
   };

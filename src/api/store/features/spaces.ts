@@ -13,6 +13,7 @@ import { summarize } from '../../../core/spaces/summary.ts';
 import type { Storage } from '../../../platform/storage/contract.ts';
 import type { ObservedSpaces } from '../../../platform/telemetry/metrics/observed.ts';
 import { check, checkNames, isCount, isText } from '../../../platform/system/checks.ts';
+import { checkInCluster } from '../../../runtime/node/departure.ts';
 import type { OpenOptions } from '../../../runtime/options/options.ts';
 import { CHANGES_QUERY } from '../../../core/protocol/space-changes.ts';
 import { changesServer } from '../../../runtime/spaces/leaves/changes-server.ts';
@@ -97,6 +98,7 @@ export function preloadSpaces(storage: Storage): Promise<typeof runtimeOf> | und
 export function memberSpaces(space: LocalSpace, parts: SpacesParts): MemberSpacesFeature {
   const { config, storage, host, node } = space;
   const { limits } = parts;
+  const { engine, identity } = node.subject();
   const guard = (writer: StoreHost): void => {
     if (member.isLeaving) throw leavingError();
     if (!isComposing) return;
@@ -107,7 +109,7 @@ export function memberSpaces(space: LocalSpace, parts: SpacesParts): MemberSpace
         'A batch can write to only one space. Write to the other one after it.',
       );
   };
-  const { engine, identity } = node.subject();
+  node.addGuard(() => checkInCluster(identity));
   const tally = new StockTally(node);
   const setting: CopySetting = {
     ...parts,
@@ -117,7 +119,10 @@ export function memberSpaces(space: LocalSpace, parts: SpacesParts): MemberSpace
         node.keepAll(() => space.replica.duplicates?.publish(duplicate, Date.now()));
     },
     config,
-    guard,
+    guard: (writer) => {
+      checkInCluster(identity);
+      guard(writer);
+    },
     store: () => space.context.space as Store,
     freshness: () => node.freshness() as Freshness,
     files: (site) => filesIn(site),
@@ -191,7 +196,7 @@ export function memberSpaces(space: LocalSpace, parts: SpacesParts): MemberSpace
     },
     flush: () => member.flush(),
     pathsChanged: (paths) => member.rights.pathsChanged(paths),
-    membersChanged: () => leaves.news.membersChanged(),
+    membersChanged: () => leaves.membersChanged(),
     serverFor: (url) => (asksForSpace(url) ? leaves : forChannels.get(url)),
     checkLeave: () => member.running.driver?.machine.checkDrain(),
     leave: (options, next) => {

@@ -32,7 +32,7 @@ import type { Roster } from './roster.ts';
 /** These close codes are transmitted. A node that gets `Removed` from a member marks itself as removed. */
 const REMOVAL = ['Removed', 'Your node was removed from the cluster. Rejoin under a new id.'] as const;
 /** Sent by a node that was itself removed. It says nothing about the receiver. */
-const OWN_REMOVAL = ['PeerRemoved', 'This node was removed from its cluster and does not sync.'] as const;
+export const OWN_REMOVAL = ['PeerRemoved', 'This node was removed from its cluster and does not sync.'] as const;
 
 /** ⚑ leave-heard: a node that has announced that it left would not pass on a leaf's writes. */
 const NOT_FOR_LEAVES = ['Closing', 'This node is leaving. Connect to another member.'] as const;

@@ -31,6 +31,7 @@ import {
   type SpaceRequest,
 } from '../../../core/protocol/space-preamble.ts';
 import type { LinkId, LinkStatus } from '../../../core/protocol/terms.ts';
+import { OWN_REMOVAL } from '../../../core/replica/members/joining.ts';
 import type { Channel } from '../../../core/spaces/contract.ts';
 import type { Connection } from '../../../platform/transport/contract.ts';
 import { unsealed } from '../../../platform/transport/seal.ts';
@@ -59,6 +60,7 @@ const FIRST_NUMBER = 10 ** 12;
 interface Visit extends Visitor {
   readonly number: number;
   readonly sinceMs: number;
+  readonly connection: Connection;
   /** Undefined while the space is loading, and if the leaf is relayed. */
   attached?: AttachedLeaf;
 }
@@ -67,7 +69,7 @@ interface Visit extends Visitor {
 export const asksForSpace = (url = ''): boolean => url.split('?', 2)[1]?.split('&').includes(SPACE_QUERY) ?? false;
 
 export class SpaceLeafServer {
-  readonly news: MemberNews;
+  readonly #news: MemberNews;
   /** The leaves that sync with this member, oldest first. */
   readonly #visits = new Set<Visit>();
   #visitCount = 0;
@@ -85,7 +87,7 @@ export class SpaceLeafServer {
   readonly #lives = new WeakMap<Connection, AbortController>();
 
   constructor(node: Node, spaces: MemberSpaces, config: Config) {
-    this.news = new MemberNews(node);
+    this.#news = new MemberNews(node);
     this.#node = node;
     this.#spaces = spaces;
     this.#config = config;
@@ -104,6 +106,14 @@ export class SpaceLeafServer {
     this.#admitted(unsealed(connection));
   }
 
+  /** A removed member must not confirm uploads, because it would never pass them on. */
+  membersChanged(): void {
+    this.#news.membersChanged();
+    if (!this.#node.isRemoved) return;
+    for (const connection of [...this.#own, ...Array.from(this.#visits, (visit) => visit.connection)])
+      connection.close(...OWN_REMOVAL);
+  }
+
   #admitted(connection: Connection): void {
     const timer = setTimeout(() => connection.close('Silence', 'The leaf named no space.'), REQUEST_MS).unref();
     const life = new AbortController();
@@ -118,7 +128,7 @@ export class SpaceLeafServer {
       void this.#serve(connection, async () => {
         const request = decodeRequest(bytes);
         const visitor = await this.#visitorOf(connection, request, life.signal);
-        if (request.readsMembers) this.news.add(connection, life.signal);
+        if (request.readsMembers) this.#news.add(connection, life.signal);
         return [visitor, request.linked];
       });
     };
@@ -178,6 +188,7 @@ export class SpaceLeafServer {
 
   /** `read` returns the leaf and the members that it is linked to, or null if it may not be relayed. Never rejects. */
   async #serve(connection: Connection, read: () => Promise<[Visitor, readonly string[] | null]>): Promise<void> {
+    if (this.#node.isRemoved) return connection.close(...OWN_REMOVAL);
     try {
       // A tunnel opens within a call to `Spaces`, which must return before it is called again. The wait ensures that.
       const [visitor, linked] = await read();
@@ -213,7 +224,7 @@ export class SpaceLeafServer {
   #relay(connection: Connection, visitor: Visitor, holder: string): boolean {
     const tunnel = this.#spaces.tunnel(holder, 'leaf', encodeVisitor(visitor));
     if (tunnel === undefined) return false;
-    const visit = this.#visitOf(visitor);
+    const visit = this.#visitOf(visitor, connection);
     this.#relayed.add(visit);
     relay(connection, tunnel, () => {
       this.#relayed.delete(visit);
@@ -223,13 +234,13 @@ export class SpaceLeafServer {
     return true;
   }
 
-  #visitOf(visitor: Visitor): Visit {
-    return { ...visitor, number: FIRST_NUMBER + this.#visitCount++, sinceMs: Date.now() };
+  #visitOf(visitor: Visitor, connection: Connection): Visit {
+    return { ...visitor, connection, number: FIRST_NUMBER + this.#visitCount++, sinceMs: Date.now() };
   }
 
   async #attach(inner: Connection, visitor: Visitor): Promise<void> {
     const { space, address, proof } = visitor;
-    const visit = this.#visitOf(visitor);
+    const visit = this.#visitOf(visitor, inner);
     let isAnswered = false;
     let missed: [code: string, reason: string] | undefined;
     const outer: Connection = {

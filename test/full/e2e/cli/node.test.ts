@@ -39,7 +39,7 @@ describe('the name of a node', () => {
 });
 
 test(
-  'a command that writes to a removed node warns once, and one that reads does not',
+  'a removed node refuses the commands that write, and answers those that read',
   async () => {
     const member = await listening();
     const removed = await listening([urlOf(member)]);
@@ -55,10 +55,10 @@ test(
       ['import', '-'],
     ]) {
       const { code, err } = await run(args, { env, input });
-      expect(code).toBe(0);
-      expect(err.match(/^warning: This node was removed from its cluster.*--rejoin\.$/gm)).toHaveLength(1);
+      expect(code).not.toBe(0);
+      expect(err).toMatch(/This node was removed from its cluster[^]*--rejoin/);
     }
-    expect(await run(['get', 'a'], { env })).toMatchObject({ out: '2\n', err: '' });
+    expect(await run(['get', 'a'], { env })).toMatchObject({ out: '1\n', err: '' });
   },
   LONG_MS,
 );
