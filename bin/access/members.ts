@@ -9,7 +9,7 @@ import { namesOf, shownStatus } from '../../src/api/diagnosis/shown-status.ts';
 import { WORDING } from '../formats/freshness-text.ts';
 import { withOwnCommands } from '../formats/suggested.ts';
 import { acceptSharedName, connect, type NodeAddress } from './client.ts';
-import { EXIT, Failure, failureOf, usageFailure } from '../output/failure.ts';
+import { cannotEncrypt, EXIT, Failure, failureOf, usageFailure } from '../output/failure.ts';
 import { note, oneLine } from '../output/output.ts';
 
 /** The minimum length of an id prefix. */
@@ -69,7 +69,7 @@ export async function urlOfNode(argument: string, via: NodeAddress): Promise<str
       const status = await connect({ ...via, url }).status({ signal: AbortSignal.timeout(PROBE_MS) });
       if (status.node === node) return url;
     } catch (error) {
-      if ([401, 403].includes((error as { status: number }).status)) throw failureOf(error);
+      if (cannotEncrypt(error) || [401, 403].includes((error as { status: number }).status)) throw failureOf(error);
     }
   }
   const text = `Cannot reach the ${role} '${oneLine(name)}' at a known address.`;

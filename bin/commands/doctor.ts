@@ -27,7 +27,7 @@ import { diskSpaceIn, isFull, shortageAt } from '../../src/platform/storage/disk
 import { HearsayError, loadKey, nearby } from '../../src/index.ts';
 import { connect } from '../access/client.ts';
 import { keyFileOf } from '../access/credentials.ts';
-import { EXIT, Failure, failureOf, isTlsFailure } from '../output/failure.ts';
+import { cannotEncrypt, EXIT, Failure, failureOf, isTlsFailure } from '../output/failure.ts';
 import { oneLine, paint, print, printJson } from '../output/output.ts';
 import { isLoopbackHost } from '../system/platform.ts';
 import { keyStatusOf, summaryOf } from './key.ts';
@@ -134,7 +134,7 @@ async function statusOf(options: NodeOptions): Promise<{ status: Status | null; 
       return { status: null, refusal: new Failure(failure.exitCode, failure.code, text, { hint: failure.hint ?? '' }) };
     }
     if (timeout.aborted) return { status: null, refusal: noAnswer(options.url) };
-    return { status: null, refusal: failure.code === 'Unreachable' ? null : failure };
+    return { status: null, refusal: failure.code === 'Unreachable' && !cannotEncrypt(error) ? null : failure };
   }
 }
 

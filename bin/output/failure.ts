@@ -163,9 +163,13 @@ export function isTlsFailure(error: unknown): boolean {
   return typeof code === 'string' && TLS_CODE.test(code);
 }
 
+/** Whether a node has answered a request that is `Unreachable`, but takes it only in clear text. */
+export const cannotEncrypt = (error: unknown): boolean =>
+  (error as { readonly facts?: Readonly<Record<string, unknown>> }).facts?.['cannotEncrypt'] === true;
+
 function unreachableHint({ cause, facts }: Error & { readonly facts?: Readonly<Record<string, unknown>> }): string {
   if (facts?.['hasBegun'] === true) return "Try again. If it fails again, check the node's log.";
-  if (facts?.['cannotEncrypt'] === true) return "Until then, run the command on the node's machine.";
+  if (cannotEncrypt({ facts })) return "Until then, run the command on the node's machine.";
   const url = facts?.['url'];
   const code = (cause as { code?: unknown } | undefined)?.code;
   if (UNTRUSTED_CODES.has(code)) return 'To trust the certificate or its issuer: NODE_EXTRA_CA_CERTS=FILE hearsay …';

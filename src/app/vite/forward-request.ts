@@ -1,4 +1,4 @@
-/** Passes the few HTTP requests that a page makes to the development node. The rest of the API stays local. */
+/** Passes the few plain HTTP requests that a page makes to the development node. The rest of the API needs an encrypted connection. */
 import { type IncomingMessage, request as send, type ServerResponse } from 'node:http';
 import { pipeline } from 'node:stream';
 

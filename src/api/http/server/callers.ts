@@ -9,8 +9,6 @@
  * With a cluster key, a caller's address grants nothing: other accounts and proxies use loopback too. A node without a
  * key cannot verify tokens. It listens only on loopback, and lets programs there do everything, unless they say that
  * they are a proxy. browsers.ts has the checks for web pages.
- *
- * Known limit: without TLS, anyone on the network path can read a token and use it.
  */
 import type { IncomingMessage } from 'node:http';
 import { HearsayError } from '../../../../crdts/errors/error.ts';

@@ -9,6 +9,25 @@ const browser = consoleBrowser();
 const MARKUP = '<img src=x onerror=alert(1)>';
 
 describe.skipIf(!hasChromium)('the Health page', { timeout: 60_000 }, () => {
+  test('without TLS, the token and the backup travel only in the encrypted connection', async () => {
+    const node = await openNode({ dir: temporaryDir(), key: generateKey(), alone: true });
+    await node.register('greeting').set('hello');
+    const token = await node.createToken({ name: 'operator', mode: 'admin' });
+    // Chromium resolves this name to loopback, but the client cannot rely on that.
+    const page = await browser.open(`http://nas.localhost:${node.port}/ui/`, { token, hash: '#/health' });
+    const paths: string[] = [];
+    page.on('request', (request) => paths.push(new URL(request.url()).pathname));
+    const downloaded = page.waitForEvent('download');
+    await page.getByRole('button', { name: 'Download backup' }).click();
+    const download = await downloaded;
+    expect(download.url()).toMatch(/^blob:/);
+    expect(paths.filter((path) => !path.startsWith('/ui/') && !path.startsWith('http:'))).toEqual([]);
+    const [file, dir] = [join(temporaryDir(), 'saved.backup'), temporaryDir()];
+    await download.saveAs(file);
+    await restore({ dir, files: [file] });
+    expect((await openStore({ dir })).register('greeting').get()).toBe('hello');
+  });
+
   test('an admin token downloads a backup that restores, and the charts keep their history', async () => {
     const key = generateKey();
     const node = await openNode({ dir: temporaryDir(), key, alone: true });
