@@ -17,7 +17,7 @@ import { type Sample, ratesOf, sumsOf, View } from '../../../../bin/commands/top
 import { bytesText, countText, equalText, lagText, secondsText } from '../../../../bin/formats/format.ts';
 import { Client, type Member, type Status, type Target } from '../../../../src/api/client/index.ts';
 import { problemsOf } from '../../../../src/api/diagnosis/diagnosis.ts';
-import { generateKey } from '../../../../src/index.ts';
+import { generateKey, issueToken } from '../../../../src/index.ts';
 import { type Outcome, run, type StartedNode, startNode } from '../../../support/processes/cli-process.ts';
 import { occupyPort } from '../../../support/api/http-fake.ts';
 import { hasTool } from '../../../support/tools.ts';
@@ -425,10 +425,11 @@ describe('doctor', () => {
   test('checks the directory and the port if no node is running', async () => {
     const taken = await occupyPort();
     const url = `http://127.0.0.1:${taken.port}`;
+    const token = issueToken(generateKey(), { user: 'ann' });
     // Each listens to the LAN for a while.
     const [busy, far] = await Promise.all([
       run(['doctor', '--json', '--url', url, '--dir', scratch]),
-      run(['doctor', '--json', '--url', 'http://0.0.0.0:1', '--dir', scratch], { env: { HEARSAY_TOKEN: 'ht1_x' } }),
+      run(['doctor', '--json', '--url', 'http://0.0.0.0:1', '--dir', scratch], { env: { HEARSAY_TOKEN: token } }),
     ]);
     taken.close();
     expect(of(findings(busy), 'node')[0]).toMatchObject({

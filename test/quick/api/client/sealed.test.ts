@@ -144,10 +144,10 @@ test('a token is refused with the code and status of plain HTTP', async () => {
 
 test('a token works until its cluster key is retired, and its exchange shows nothing', async () => {
   const { client, tap } = await tapped();
-  await client.ask('POST', '/v1/cluster-key/rotate', { body: {} });
-  const { json } = await client.ask<{ token: string }>('POST', '/v1/token-exchange', { body: {} });
+  await client.request('POST', '/v1/cluster-key/rotate', { body: {} });
+  const { json } = await client.request<{ token: string }>('POST', '/v1/token-exchange', { body: {} });
   const renewed = new Client(tap.url, { token: json.token });
-  await renewed.ask('POST', '/v1/cluster-key/retire', { body: { isForced: true } });
+  await renewed.request('POST', '/v1/cluster-key/retire', { body: { isForced: true } });
   // One request takes the open connection, and the other needs a new one.
   const refused = { reason: { code: 'TokenRefused', status: 401 } };
   expect(await Promise.allSettled([client.status(), client.status()])).toMatchObject([refused, refused]);
