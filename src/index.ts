@@ -59,6 +59,7 @@ export type {
   RecoveryOperator,
   RecoveryOptions,
   RecoveryStatus,
+  SuspendedRight,
   TurnedAway,
 } from './api/types/recovery.ts';
 export type { Reclaimed, ReclaimOptions } from './api/types/stock.ts';

@@ -1,13 +1,28 @@
 /**
- * `hearsay recovery`: opens and closes the window in which devices return what a restored cluster lacks.
+ * `hearsay recovery`: opens, closes and declines the window in which devices return what a restored cluster lacks.
  *
  * bin/formats/recovery-text.ts says what *awaited* and *turned away* mean.
  */
-import type { RecoveryStatus, TurnedAway } from '../../src/api/client/index.ts';
-import { admittedText, RECOVERY_RISK, turnedAwayAdvice, turnedAwayText } from '../../src/api/diagnosis/recovery.ts';
+import type { RecoveryStatus } from '../../src/api/client/index.ts';
+import {
+  admittedText,
+  RECOVERY_RISK,
+  SUSPENDED_ADVICE,
+  suspendedText,
+  turnedAwayAdvice,
+  turnedAwayText,
+} from '../../src/api/diagnosis/recovery.ts';
 import { connect } from '../access/client.ts';
 import type { NodeOptions } from '../access/source.ts';
-import { DEVICE_HEAD, deviceRows, TURNED_AWAY_HEAD, turnedAwayRows, windowText } from '../formats/recovery-text.ts';
+import {
+  DEVICE_HEAD,
+  deviceRows,
+  SUSPENDED_HEAD,
+  suspendedRows,
+  TURNED_AWAY_HEAD,
+  turnedAwayRows,
+  windowText,
+} from '../formats/recovery-text.ts';
 import { counted } from '../formats/spaces-text.ts';
 import { confirm } from '../input/confirm.ts';
 import { note, oneLine, print, printJson, table } from '../output/output.ts';
@@ -45,22 +60,43 @@ export async function close({ json, ...options }: NodeOptions): Promise<void> {
   const after = await connect(options).recovery.close();
   await report(after, json);
   if (json || after === null || after.awaitedCount === 0) return;
-  note('An awaited device may have saved work that the cluster lacks. Open the window again before it connects.');
+  note('An awaited device keeps any saved work that the cluster lacks. Open the window again when it is back.');
+}
+
+export async function decline({ json, yes, ...options }: NodeOptions & { readonly yes?: boolean }): Promise<void> {
+  const client = connect(options);
+  await client.recovery.status();
+  const { turnedAway } = await client.status();
+  if (!json)
+    note(
+      turnedAway ? turnedAwayText(turnedAway) : 'No device has reported saved data that the cluster lacks.',
+      'Devices will revert what the write rules refuse, and erase what they have no right to. That cannot be undone.',
+    );
+  if (!yes) await confirm('Giving up that data', 'decline');
+  const recovery = await client.recovery.decline();
+  await (json ? printJson({ recovery }) : print('Declined. Devices give the data up when they connect.'));
 }
 
 export async function status({ json, ...options }: NodeOptions): Promise<void> {
   const client = connect(options);
   // This call refuses a token without mode admin, for which the status would only leave out the list.
   const recovery = await client.recovery.status();
-  const { turnedAway = [] } = await client.status();
-  if (json) return printJson({ recovery, ...(turnedAway.length > 0 && { turnedAway }) });
+  const { turnedAway, suspended } = await client.status();
+  if (json) return printJson({ recovery, turnedAway, suspended });
   await report(recovery, false);
-  if (turnedAway.length > 0) await reportTurnedAway(turnedAway, recovery);
+  if (turnedAway)
+    await list(
+      turnedAwayText(turnedAway),
+      table(TURNED_AWAY_HEAD, turnedAwayRows(turnedAway)),
+      turnedAwayAdvice(recovery),
+    );
+  if (suspended)
+    await list(suspendedText(suspended), table(SUSPENDED_HEAD, suspendedRows(suspended)), SUSPENDED_ADVICE);
 }
 
-async function reportTurnedAway(all: readonly TurnedAway[], recovery: RecoveryStatus | null): Promise<void> {
-  for (const line of ['', turnedAwayText(all), '', ...table(TURNED_AWAY_HEAD, turnedAwayRows(all))]) await print(line);
-  note(turnedAwayAdvice(recovery));
+async function list(title: string, lines: Iterable<string>, advice: string): Promise<void> {
+  for (const line of ['', title, '', ...lines]) await print(line);
+  note(advice);
 }
 
 async function report(recovery: RecoveryStatus | null, json: boolean | undefined): Promise<void> {

@@ -176,7 +176,7 @@ const KEY_TEXTS = {
 function rightsToCheck({ asOfMs, spaces }: ClusterRestorePlan, statusCommand: string): string[] {
   const since = asOfMs === null ? 'the backup' : secondText(asOfMs);
   return [
-    `Rights are as old as the backup. Repeat what was taken away since ${since}: revoked tokens, and in your app removed users, lowered roles and revoked invitations.`,
+    `Rights are as old as the backup until devices bring back their changes. Check what was taken away since ${since}: revoked tokens, and in your app removed users, lowered roles and revoked invitations.`,
     ...(spaces
       ? [`A device whose user has got a right since then keeps its data, and waits for that right: ${statusCommand}`]
       : []),
@@ -196,7 +196,7 @@ async function nextSteps(
     `Start it with: ${start}`,
     "Add the old member's other options, such as --backups, --rules, --backend or --serve. Devices look for it at an old address.",
     recovery === undefined
-      ? `The recovery window is closed. To open it, start the member while the devices are off, and run: ${commandFor('recovery open')}`
+      ? `The recovery window is closed, so devices keep the newer work that write rules would refuse. To take it back, run: ${commandFor('recovery open')}`
       : `The recovery window is open for ${oneLine(admittedText(recovery.users ?? null))}. See which devices have returned: ${commandFor('recovery status')}`,
     ...(plan.key === 'none' ? [] : rightsToCheck(plan, commandFor('recovery status'))),
     ...(plan.members.length > 1 && plan.key !== 'none' && isReachable(addresses)

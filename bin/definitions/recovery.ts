@@ -33,7 +33,11 @@ docs/lan/RECOVERY.md.`,
     .addHelpText('after', examples('hearsay recovery open', 'hearsay recovery open --for 2d --user ann bob --yes'))
     .action(async (options: OpenRecoveryOptions) => (await recovery()).open(options));
 
-  nodeCommand(commands, 'status', 'Show which devices have returned, with how many records, and which are awaited.')
+  nodeCommand(
+    commands,
+    'status',
+    'Show the devices that have returned, are awaited or keep lost data, and suspended rights.',
+  )
     .addHelpText('after', examples('hearsay recovery status', 'hearsay recovery status --json'))
     .action(async (options: NodeOptions) => (await recovery()).status(options));
 
@@ -41,4 +45,9 @@ docs/lan/RECOVERY.md.`,
     .addHelpText('after', '\nThe other members close it when they learn of that.')
     .addHelpText('after', examples('hearsay recovery close'))
     .action(async (options: NodeOptions) => (await recovery()).close(options));
+
+  nodeCommand(commands, 'decline', 'Give up the saved work that only devices have. They revert or erase it.')
+    .option('-y, --yes', 'do not ask for confirmation')
+    .addHelpText('after', examples('hearsay recovery decline'))
+    .action(async (options: NodeOptions) => (await recovery()).decline(options));
 }

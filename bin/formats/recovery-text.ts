@@ -2,10 +2,10 @@
  * The recovery window in `hearsay status` and `hearsay recovery`.
  *
  * A device is *awaited* while it is expected to return its data (src/core/replica/recovery/devices.ts). It is *turned
- * away* if it has data that the cluster lacks, in a space to which its user has lost a right
+ * away* if it keeps saved data that the cluster lacks and does not take back
  * (src/core/cluster/turned-away.ts).
  */
-import type { RecoveryStatus, TurnedAway } from '../../src/api/client/index.ts';
+import type { RecoveryStatus, SuspendedRight, TurnedAway } from '../../src/api/client/index.ts';
 import { admittedText, awaitedFirst, returnsText } from '../../src/api/diagnosis/recovery.ts';
 import { oneLine } from '../output/output.ts';
 import { exactCountText } from './format.ts';
@@ -26,7 +26,12 @@ export function windowText(recovery: RecoveryStatus): string {
 export const TURNED_AWAY_HEAD = ['USER', 'SPACE', 'LISTED AT'];
 
 export const turnedAwayRows = (all: readonly TurnedAway[]): string[][] =>
-  all.map(({ user, space, atMs }) => [oneLine(user), oneLine(space), minuteText(atMs)]);
+  all.map(({ user, space, atMs }) => [oneLine(user), oneLine(space) || '(default)', minuteText(atMs)]);
+
+export const SUSPENDED_HEAD = ['USER', 'SPACE', 'CHANGED AT'];
+
+export const suspendedRows = (all: readonly SuspendedRight[]): string[][] =>
+  all.map(({ user, space, atMs }) => [oneLine(user), oneLine(space) || '(all)', minuteText(atMs)]);
 
 export const DEVICE_HEAD = ['DEVICE', 'NODE', 'USER', 'RECOVERY', 'RECORDS', 'RETURNED AT'];
 

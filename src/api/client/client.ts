@@ -95,6 +95,7 @@ export interface RemoteRecovery {
   status(options?: CallOptions): Promise<RecoveryStatus | null>;
   open(options?: RecoveryOptions & CallOptions): Promise<RecoveryStatus | null>;
   close(options?: CallOptions): Promise<RecoveryStatus | null>;
+  decline(options?: CallOptions): Promise<RecoveryStatus | null>;
 }
 
 /** The node ends these calls after about 30 seconds. */
@@ -217,8 +218,8 @@ export class Client extends RemoteSpace {
 
   /** The window in which devices return what a restored cluster lacks. See docs/lan/RECOVERY.md. */
   get recovery(): RemoteRecovery {
-    const send = async (method: string, options: SendOptions): Promise<RecoveryStatus | null> =>
-      (await this.#ask<{ recovery: RecoveryStatus | null }>(method, '/v1/recovery', options)).recovery;
+    const send = async (method: string, options: SendOptions, path = '/v1/recovery'): Promise<RecoveryStatus | null> =>
+      (await this.#ask<{ recovery: RecoveryStatus | null }>(method, path, options)).recovery;
     return {
       status: ({ signal } = {}) => send('GET', { signal }),
       open: (options = {}) => {
@@ -226,6 +227,7 @@ export class Client extends RemoteSpace {
         return send('PUT', { body, signal });
       },
       close: ({ signal } = {}) => send('DELETE', { signal }),
+      decline: ({ signal } = {}) => send('POST', { signal }, '/v1/recovery/decline'),
     };
   }
 

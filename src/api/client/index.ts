@@ -78,7 +78,7 @@ export type {
 export type { RemoteFeeds } from './feeds.ts';
 export { fromJson, type Json, parseJson, toJson } from '../http/json.ts';
 export type { Value } from '../../../crdts/encoding/value.ts';
-export type { RecoveryDevice, RecoveryOptions, RecoveryStatus, TurnedAway } from '../types/recovery.ts';
+export type { RecoveryDevice, RecoveryOptions, RecoveryStatus, SuspendedRight, TurnedAway } from '../types/recovery.ts';
 export type { Warning } from '../types/warnings.ts';
 export type { Finding } from '../diagnosis/diagnosis.ts';
 export type * from '../types/responses.ts';

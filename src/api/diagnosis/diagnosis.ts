@@ -15,7 +15,15 @@ import { contactOf, isCause, isConnected, othersOf } from './contact.ts';
 import { bad, type Finding, type Found, good, skipped, warning } from './finding.ts';
 import { isSwitchedOff, lackText, secondText, type Wording } from './freshness.ts';
 import { isCutOff, networkProblemsOf, unseenStopsOf } from './network.ts';
-import { admittedText, RECOVERY_RISK, returnsText, turnedAwayAdvice, turnedAwayText } from './recovery.ts';
+import {
+  admittedText,
+  RECOVERY_RISK,
+  returnsText,
+  SUSPENDED_ADVICE,
+  suspendedText,
+  turnedAwayAdvice,
+  turnedAwayText,
+} from './recovery.ts';
 import { counted, isLoopback, listText, sentence } from './text.ts';
 import { spacesProblemsOf } from './spaces.ts';
 import { stockProblemsOf } from './stock.ts';
@@ -134,10 +142,11 @@ function checkProvider({ provider, keyCount, fetchedMs, error }: NonNullable<Sta
 
 // ---------------------------------------------------------------- the node
 
-function checkTurnedAway({ turnedAway, recovery }: Status): Found[] {
-  if (turnedAway === undefined) return [];
+function checkTurnedAway({ turnedAway, suspended, recovery }: Status): Found[] {
+  const listing = 'To list them, run: hearsay recovery status';
   return [
-    warning(turnedAwayText(turnedAway), `${turnedAwayAdvice(recovery)} To list them, run: hearsay recovery status`),
+    ...(turnedAway ? [warning(turnedAwayText(turnedAway), `${turnedAwayAdvice(recovery)} ${listing}`)] : []),
+    ...(suspended ? [warning(suspendedText(suspended), `${SUSPENDED_ADVICE} ${listing}`)] : []),
   ];
 }
 

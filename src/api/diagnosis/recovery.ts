@@ -1,5 +1,5 @@
 /** Describes the recovery window, for `status`, `doctor`, `recovery` and the console. */
-import type { RecoveryStatus, TurnedAway } from '../types/recovery.ts';
+import type { RecoveryStatus, SuspendedRight, TurnedAway } from '../types/recovery.ts';
 import { counted } from './text.ts';
 
 export const RECOVERY_RISK =
@@ -14,14 +14,20 @@ export function returnsText({ returnedCount, awaitedCount, users }: RecoveryStat
 }
 
 export function turnedAwayAdvice(recovery: RecoveryStatus | null | undefined): string {
-  const first = recovery?.isOpen ? '' : 'First run "hearsay recovery open", or other saved work can stay lost. ';
-  return `${first}Check who had access before the data was lost, because a device can claim anything. Grant them the same access again in your app, and their devices return the data.`;
+  const first = recovery?.isOpen ? '' : 'To take it back, run "hearsay recovery open". ';
+  return `${first}If a user has lost access since, grant it again in your app, but first check who had it, because a device can claim anything. To give the data up, run "hearsay recovery decline".`;
 }
 
-export function turnedAwayText(all: readonly TurnedAway[]): string {
-  const countOf = (field: 'user' | 'space'): number => new Set(all.map((entry) => entry[field])).size;
-  return `${counted(countOf('user'), 'user was', 'users were')} turned away from ${counted(countOf('space'), 'space')}, with data that the cluster lacks.`;
-}
+const userCountOf = (all: readonly { readonly user: string }[]): number => new Set(all.map(({ user }) => user)).size;
+
+export const turnedAwayText = (all: readonly TurnedAway[]): string =>
+  `The devices of ${counted(userCountOf(all), 'user')} keep saved data that the cluster lacks.`;
+
+export const suspendedText = (all: readonly SuspendedRight[]): string =>
+  `The rights of ${counted(userCountOf(all), 'user')} are suspended, because they were changed after the backup.`;
+
+export const SUSPENDED_ADVICE =
+  'Repeat each change in your app. If the restored right is correct, run "hearsay spaces reauthorize --user USER".';
 
 /** A longer list is cut. */
 const NAMED_MAX = 5;

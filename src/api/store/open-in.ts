@@ -145,7 +145,6 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
       });
   const leafCode = role === 'leaf' ? await environment.loadLeaf() : undefined;
   const backupsCode = backups && (await import('./features/backups.ts'));
-  const foundBackups = backups && backupsCode && rules.length > 0 ? await backupsCode.lastHeadersIn(backups.dir) : [];
   // Any other store has nobody to warn until its metrics are read.
   const isWatched = checked.listen !== null || (home !== null && options.logger !== undefined);
   const Warnings = isWatched ? await environment.loadWarnings?.() : undefined;
@@ -244,7 +243,7 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
         agreement,
         spaces,
         feeds: memberFeeds(space, spaces.operator, agreement, limits.feed),
-        backups: backups && backupsCode?.memberBackups(space, backups, foundBackups),
+        backups: backups && backupsCode?.memberBackups(space, backups),
       };
       if (member.backups) space.attach(member.backups);
     } else {

@@ -33,7 +33,7 @@ export interface ClusterRestoreOptions {
   readonly skipsKeyCheck?: boolean | undefined;
   /** Restores although a newer backup is corrupt, or slots of spaces are missing. */
   readonly allowsIncomplete?: boolean | undefined;
-  /** Opens the recovery window, in which devices return what the backups lack. `{}` has the defaults. Default: no window. */
+  /** Opens the recovery window, in which devices return what the backups lack. `{}` has the defaults. Without it, devices keep what write rules would refuse. */
   readonly recovery?: RecoveryOptions | undefined;
   /** The result of `planClusterRestore`, to restore exactly what an operator has seen. Default: a new plan. */
   readonly plan?: ClusterRestorePlan | undefined;

@@ -8,12 +8,13 @@
 import { isCurrent } from '../../core/cluster/membership.ts';
 import type { CopyCount } from '../../core/protocol/spaces.ts';
 import type { RecoveryOptions } from '../types/recovery.ts';
+import type { RestoringOperator } from './features/recovery.ts';
 import type { Removal, Store } from './store.ts';
 
 export interface TakeOver {
   /** The lost cluster's number of copies, if it had spaces. */
   readonly copies?: CopyCount | undefined;
-  /** Opens the recovery window with these options. Default: no window. */
+  /** Opens the recovery window with these options. Default: no window, so devices keep what the rules would refuse. */
   readonly recovery?: RecoveryOptions | undefined;
   /** The named spaces that may have stocks. Default: all. */
   readonly spacesWithStocks?: readonly string[] | undefined;
@@ -27,9 +28,9 @@ export async function takeOver(store: Store, options: TakeOver = {}): Promise<st
   const { copies, recovery, signal } = options;
   // The backup may have a window. Its progress is not that of this restore, so a new one replaces it, open or closed.
   await store.recovery.close();
-  // This comes first, because an open window keeps the member from freeing what a device may still need.
+  // This comes first, because either call keeps the member from freeing what a device may still need.
   if (recovery !== undefined) await store.recovery.open(recovery);
-  else if (store.status().recovery !== undefined) await store.recovery.open().then(() => store.recovery.close());
+  else await (store.recovery as RestoringOperator).leaveUndecided();
 
   const { node, members } = store.status();
   const others = members.filter((member) => member.node !== node);

@@ -1,8 +1,9 @@
 /** The recovery window, in which devices return what a restored cluster lacks. See docs/lan/RECOVERY.md. */
 import type { RecoveryDevice } from '../../core/cluster/recovery-window.ts';
+import type { SuspendedRight } from '../../core/cluster/rights-changes.ts';
 import type { TurnedAway } from '../../core/cluster/turned-away.ts';
 
-export type { RecoveryDevice, TurnedAway };
+export type { RecoveryDevice, SuspendedRight, TurnedAway };
 
 export interface RecoveryOptions {
   /** How long the window stays open from now, up to 90 days. Default: 7 days. */
@@ -22,6 +23,12 @@ export interface RecoveryOperator {
   open(options?: RecoveryOptions): Promise<void>;
   /** Closes the window: on this member at once, and on the others when they learn of it. Idempotent. Throws `StorageClosed`. */
   close(): Promise<void>;
+  /**
+   * Gives up the saved data that devices keep and the cluster lacks, and closes the window if it is open. Devices then revert
+   * what the write rules refuse, and erase what they have no right to. That cannot be undone. It applies to the devices that
+   * connect within 30 days. Throws `StorageFull`, `StorageClosed`.
+   */
+  decline(): Promise<void>;
 }
 
 export interface RecoveryStatus {

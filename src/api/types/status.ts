@@ -7,7 +7,7 @@ import type { PeersStatus } from '../../runtime/mesh/network.ts';
 import type { NodeState } from '../../runtime/node/replica-view.ts';
 import type { SpaceStatus } from '../../runtime/spaces/leaves/space-leaf.ts';
 import type { DeviceStatus, StoreFailure, Tally, UnsavedCounts } from './device.ts';
-import type { RecoveryStatus, TurnedAway } from './recovery.ts';
+import type { RecoveryStatus, SuspendedRight, TurnedAway } from './recovery.ts';
 import type { UpdateRequired } from '../../runtime/leaves/app-update.ts';
 
 export interface StoreStatus extends Omit<ReplicaStatus, 'sync' | 'stock'>, SpacesStatus {
@@ -53,8 +53,8 @@ export interface LeafStatus {
   /** Present while the next write cannot be validated until these members answer or are removed: their ids. */
   readonly waitingFor?: readonly string[];
   /**
-   * Present while this leaf may show writes of other devices that the members have lost, as after a restore from a backup.
-   * It is the wall-clock time at which the leaf stops waiting for those devices to send them again.
+   * Present while this leaf keeps saved data that the members have lost and their rules do not take back, as after a restore
+   * without a recovery window. That lasts until the operator decides, so the value is the latest time that a `Date` can have.
    */
   readonly keepsLostUntilMs?: number;
 }
@@ -90,10 +90,12 @@ export interface SpacesStatus {
   /** Members only: the recovery window and its progress, until 30 days after it has closed. */
   readonly recovery?: RecoveryStatus;
   /**
-   * Members only, and absent if empty: the users whose devices have data that the cluster lacks, in spaces to which they
-   * have lost a right. It is what the devices claim. An entry goes when its device is admitted, or after 30 days without it.
+   * Members only, and absent if empty: the users whose devices keep saved data that the cluster lacks. It is what the devices
+   * claim. An entry goes when the data is back or the operator declines it, or after 30 days without its device.
    */
   readonly turnedAway?: readonly TurnedAway[];
+  /** Members only, and absent if empty: the rights that a restore has put in doubt. `spaces.reauthorize` for the user ends that. */
+  readonly suspended?: readonly SuspendedRight[];
   /**
    * Members only. Present while a stock is overdrawn or short, or has a share that no take can reach. A store's counts include the
    * named spaces that it stores, each as of when it was last loaded.

@@ -37,7 +37,7 @@ export function Recovery(): VNode | null {
   const restCount = returnedCount + awaitedCount - devices.length;
 
   const close = async (): Promise<void> => {
-    const body = html`<p>${returnsText(recovery)}. A device that connects later may lose saved work that the backup lacks.</p>`;
+    const body = html`<p>${returnsText(recovery)}. A device that connects later keeps the saved work that the backup lacks, until you open a window again.</p>`;
     if (!(await confirm({ title: 'Close the recovery window?', body, action: 'Close window' }))) return;
     await client.recovery.close().then(() => setClosed(Date.now()), setClosed);
   };

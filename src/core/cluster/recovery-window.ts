@@ -31,6 +31,11 @@ export interface RecoveryWindow {
   readonly isClosed: boolean;
   /** The users whose devices it admits. Null admits every device, also one whose token has no user. */
   readonly users: readonly string[] | null;
+  /**
+   * Only in a closed window. `undecided`: the cluster was restored without a window. `declined`: the operator has given up
+   * what devices hold.
+   */
+  readonly outcome?: 'undecided' | 'declined';
 }
 
 export interface RecoveryDevice {
@@ -52,6 +57,10 @@ export interface RecoveryDevice {
 export const isWindowOpen = (window: RecoveryWindow, nowMs: number): boolean =>
   !window.isClosed && nowMs < window.closesAtMs;
 
+/** Whether devices may still return changes. Meanwhile members free nothing that is older than the window. */
+export const awaitsDevices = (window: RecoveryWindow, nowMs: number): boolean =>
+  (!window.isClosed || window.outcome === 'undecided') && nowMs < window.closesAtMs;
+
 export const admitsUser = ({ users }: RecoveryWindow, user: string | null | undefined): boolean =>
   users === null || (typeof user === 'string' && users.includes(user));
 
@@ -62,17 +71,23 @@ export function windowIn(engine: Engine): RecoveryWindow | null {
   return windows.find(({ isClosed }) => isClosed) ?? windows[0] ?? null;
 }
 
-export const setWindow = ({ id, openedAtMs, closesAtMs, isClosed, users }: RecoveryWindow): Edit =>
-  setRegister(WINDOW, [id, openedAtMs, closesAtMs, isClosed, users && [...users]], closesAtMs + WINDOW_REPORT_MS);
+export const setWindow = ({ id, openedAtMs, closesAtMs, isClosed, users, outcome }: RecoveryWindow): Edit =>
+  setRegister(
+    WINDOW,
+    [id, openedAtMs, closesAtMs, isClosed, users && [...users], outcome ?? null],
+    closesAtMs + WINDOW_REPORT_MS,
+  );
 
 function windowOf({ body }: Entry): RecoveryWindow | null {
-  const [id, openedAtMs, closesAtMs, isClosed, users] = itemsOf(body);
+  const [id, openedAtMs, closesAtMs, isClosed, users, outcome] = itemsOf(body);
   if (typeof id !== 'string' || !/^[\da-f]{16}$/.test(id) || typeof isClosed !== 'boolean') return null;
   if (typeof openedAtMs !== 'number' || typeof closesAtMs !== 'number') return null;
-  return users === null || isTextList(users) ? { id, openedAtMs, closesAtMs, isClosed, users } : null;
+  if (users !== null && !isTextList(users)) return null;
+  const window = { id, openedAtMs, closesAtMs, isClosed, users };
+  return outcome === 'undecided' || outcome === 'declined' ? { ...window, outcome } : window;
 }
 
-const isTextList = (value: unknown): value is string[] =>
+export const isTextList = (value: unknown): value is string[] =>
   Array.isArray(value) && value.every((item) => typeof item === 'string');
 
 /** Decodes the list that is the value of a system record. Any other value, or a malformed one, has no items. */

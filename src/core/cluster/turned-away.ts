@@ -1,6 +1,6 @@
 /**
- * The devices that have lost a right to a space and keep their copy, because the cluster lacks events that it had confirmed
- * to them. The operator needs this list after a restore. Each device and space has one system record in the default space.
+ * The devices that keep saved data which the cluster lacks and does not take back, because of a write rule or a lost
+ * right. The operator needs this list after a restore. Each device and space has one system record in the default space.
  *
  * An entry is only the device's claim. Any user can cause one, so their number is limited, and they expire.
  */
@@ -20,10 +20,11 @@ const LIFE_MS = 30 * 86_400_000;
 const RENEWAL_MS = 3_600_000;
 const ENTRIES_MAX = { ofUser: 100, all: 5_000 } as const;
 
-/** A user whose device keeps a space that it may not sync. */
+/** A user whose device keeps saved data that the cluster lacks. */
 export interface TurnedAway {
-  /** The token's id if it has no user. */
+  /** The token's id if it has no user, and the device's node id if it has no token. */
   readonly user: string;
+  /** Empty for the default space. */
   readonly space: string;
   /** Wall-clock time of the last attempt, up to an hour too early. */
   readonly atMs: number;
@@ -38,8 +39,21 @@ const pathOf = (...parts: string[]): Path => TURNED_AWAY + toByteString(encodeUt
 /** Returns 0 for a record that was removed. */
 const expiresMsOf = (row: StoredRecord | null | undefined): number => expiryOf(ofKind(row?.entries ?? [], 'live'));
 
+export const isListed = (engine: Engine, { user, space, node }: Attempt): boolean =>
+  expiresMsOf(engine.storedRecord(pathOf(user, space, node))) > 0;
+
+/** Returns the edit that lists the device or removes its entry. Returns null if nothing changes. */
+export function editOfList(engine: Engine, attempt: Attempt, isKeeping: boolean, nowMs: number): Edit | null {
+  if (isKeeping) return noteTurnedAway(engine, attempt, Math.floor(nowMs));
+  return isListed(engine, attempt) ? removeRecord(pathOf(attempt.user, attempt.space, attempt.node)) : null;
+}
+
+/** Returns the edits that empty the list. */
+export const clearList = (engine: Engine): Edit[] =>
+  Array.from(engine.storedRows(TURNED_AWAY, endOfPrefix(TURNED_AWAY)), ([path]) => removeRecord(path));
+
 /** Returns the edit that lists the device. Returns null if its entry is recent, or if there is no room. */
-export function noteTurnedAway(engine: Engine, { user, space, node }: Attempt, nowMs: number): Edit | null {
+function noteTurnedAway(engine: Engine, { user, space, node }: Attempt, nowMs: number): Edit | null {
   const path = pathOf(user, space, node);
   const expiresMs = expiresMsOf(engine.storedRecord(path));
   if (expiresMs > nowMs + LIFE_MS - RENEWAL_MS) return null;
@@ -47,12 +61,6 @@ export function noteTurnedAway(engine: Engine, { user, space, node }: Attempt, n
   const isAllowed =
     expiresMs > nowMs || (hasRoom(pathOf(user, ''), ENTRIES_MAX.ofUser) && hasRoom(TURNED_AWAY, ENTRIES_MAX.all));
   return isAllowed ? setRegister(path, true, nowMs + LIFE_MS) : null;
-}
-
-/** Returns the edit that removes the device's entry, or null if it has none. */
-export function forgetTurnedAway(engine: Engine, { user, space, node }: Attempt): Edit | null {
-  const path = pathOf(user, space, node);
-  return expiresMsOf(engine.storedRecord(path)) > 0 ? removeRecord(path) : null;
 }
 
 /** Lists each pair of a user and a space once, ordered by user. */

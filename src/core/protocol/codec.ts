@@ -47,6 +47,7 @@ const READS_SPACES = 256;
 const HAS_SPACES = 512;
 const READS_UPLOADS = 4096;
 const RESTS_WITH_MEMBERS = 2 ** 15;
+const KEEPS_LOST = 2 ** 17;
 const AGREES_IN_SPACES = 2 ** 18;
 const HAS_RESTORED_SPACES = 2 ** 19;
 const READS_COMPRESSED_UPLOADS = 2 ** 20;
@@ -97,6 +98,10 @@ const CODES = {
   postponed: 33,
   unsettled: 34,
   declined: 35,
+  keeping: 36,
+  held: 37,
+  'given-up': 38,
+  'rights-notes': 39,
   want: 40,
   gave: 41,
   reclaim: 42,
@@ -148,6 +153,7 @@ function itemsOf(m: Message): unknown[] {
           (m.readsHorizon ? READS_HORIZON : 0) +
           (m.offers ? OFFERS : 0) +
           (m.readsCompressedUploads ? READS_COMPRESSED_UPLOADS : 0) +
+          (m.keepsLost ? KEEPS_LOST : 0) +
           (m.judges ? JUDGES : 0) +
           (m.relays ? RELAYS : 0) +
           (m.readsPartial ? READS_PARTIAL : 0) +
@@ -189,7 +195,10 @@ function itemsOf(m: Message): unknown[] {
         m.returned.seen,
         m.returned.forgotten,
       ];
+    case 'rights-notes':
+      return [m.shard, m.notes];
     case 'recovery':
+    case 'given-up':
       return [m.shard, m.window];
     case 'returned':
       return [m.shard, m.window, m.recordCount, m.isDone];
@@ -207,6 +216,8 @@ function itemsOf(m: Message): unknown[] {
     case 'refusal':
     case 'unsettled':
     case 'declined':
+    case 'keeping':
+    case 'held':
       return [m.shard, m.dots];
     case 'postponed':
       return [m.shard, m.dots, m.members];
@@ -393,6 +404,7 @@ function readHello(items: Items): Hello {
     ...((flags & READS_HORIZON) !== 0 && { readsHorizon: true }),
     ...((flags & OFFERS) !== 0 && { offers: true }),
     ...((flags & READS_COMPRESSED_UPLOADS) !== 0 && { readsCompressedUploads: true }),
+    ...((flags & KEEPS_LOST) !== 0 && { keepsLost: true }),
     ...((flags & JUDGES) !== 0 && { judges: true }),
     ...((flags & RELAYS) !== 0 && { relays: true }),
     ...((flags & HAS_KEYS) !== 0 && { hasKeys: true }),
@@ -453,7 +465,10 @@ function read(type: Message['type'], items: Items): Message {
         ...(!items.isOver && items.flag() && { awaitsAuthors: true }),
         ...(!items.isOver && { returned: { pending: items.bytes(), seen: items.bytes(), forgotten: items.bytes() } }),
       };
+    case 'rights-notes':
+      return { type, shard: items.count(), notes: items.bytes() };
     case 'recovery':
+    case 'given-up':
       return { type, shard: items.count(), window: items.bytes(8) };
     case 'returned':
       return { type, shard: items.count(), window: items.bytes(8), recordCount: items.count(), isDone: items.flag() };
@@ -478,6 +493,8 @@ function read(type: Message['type'], items: Items): Message {
     case 'refusal':
     case 'unsettled':
     case 'declined':
+    case 'keeping':
+    case 'held':
       return { type, shard: items.count(), dots: items.bytes() };
     case 'postponed':
       return { type, shard: items.count(), dots: items.bytes(), members: items.ids(LINKED_MAX) };

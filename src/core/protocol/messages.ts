@@ -123,6 +123,8 @@ export interface Hello {
   readonly offers?: true;
   /** The sender is a member that understands `Upload.compressed`. */
   readonly readsCompressedUploads?: true;
+  /** The sender is a leaf that sends `keeping`, and understands `held`, `given-up` and `rights-notes`. */
+  readonly keepsLost?: true;
 }
 
 export const RELEASE_CHARS_MAX = 32;
@@ -222,7 +224,7 @@ export interface Begin {
   readonly acked: number;
   /** From a leaf: the actors that the round completes, 8 bytes each. Null means all actors. */
   readonly actors: Uint8Array | null;
-  /** From a leaf: other leaves may still deliver what it forwards, so the member should decline that instead of refusing it. */
+  /** From a leaf: the member lacks saved events of it, so it should decline what the leaf forwards instead of refusing it. */
   readonly awaitsAuthors?: true;
   /**
    * From a leaf in a recovery window: the round returns its confirmed state. It leaves out the `pending` events. `seen` lists
@@ -349,6 +351,34 @@ export interface Declined {
   readonly type: 'declined';
   readonly shard: number;
   readonly dots: Uint8Array;
+}
+
+/** From a leaf: it keeps saved data that the member lacks, such as `dots`. Empty `dots` end that. Replaces the last one. */
+export interface Keeping {
+  readonly type: 'keeping';
+  readonly shard: number;
+  readonly dots: Uint8Array;
+}
+
+/** From a member to a leaf that has sent `keeping`: it has neither stored nor reverted `dots`. No round on this link completes them. */
+export interface Held {
+  readonly type: 'held';
+  readonly shard: number;
+  readonly dots: Uint8Array;
+}
+
+/** From a member to a leaf, before its `ask`: the operator has declined the recovery window with this id, of 8 bytes. */
+export interface GivenUp {
+  readonly type: 'given-up';
+  readonly shard: number;
+  readonly window: Uint8Array;
+}
+
+/** Sealed notes of changed rights (src/core/replica/recovery/rights-notes.ts). A member hands them out, and a leaf returns them. */
+export interface RightsNotes {
+  readonly type: 'rights-notes';
+  readonly shard: number;
+  readonly notes: Uint8Array;
 }
 
 /** From a member to a leaf, before its `ask`: this recovery window admits the leaf. */
@@ -614,6 +644,10 @@ export type Message =
   | RefusalAhead
   | Postponed
   | Declined
+  | Keeping
+  | Held
+  | GivenUp
+  | RightsNotes
   | Unsettled
   | Recovery
   | Returned

@@ -193,6 +193,10 @@ export class Components extends Inputs {
     maySend: (path) => this.reach.maySend(path),
     returnShares: () => this.stocks.returnUnless((map) => this.holding.isWanted(map)),
     touched: this.touched,
+    revealed: (dots) => {
+      this.roleHooks.authorWait?.awaitAgain(dots);
+      this.roleHooks.returns?.again();
+    },
   });
   readonly reach: Reach = new Reach(this.core, this.holding);
   readonly #shares: Shares = new Shares({

@@ -117,6 +117,15 @@ function handle(parts: Components, peer: Peer, message: Message, number: number,
     case 'declined':
       checkIsMember(link);
       return sender.declined(decodeClock(message.dots));
+    case 'held':
+      checkIsMember(link);
+      return sender.held(decodeClock(message.dots));
+    case 'keeping':
+      return parts.roleHooks.recovery?.keeping(link, readClock(link, message.dots));
+    case 'given-up':
+      checkIsMember(link);
+      if (parts.core.role === 'leaf') link.declinedWindow = hex(message.window);
+      return;
     case 'unsettled':
       checkIsMember(link);
       return parts.roleHooks.refusals?.unsettled(link, decodeClock(message.dots));
@@ -155,6 +164,7 @@ function handle(parts: Components, peer: Peer, message: Message, number: number,
     case 'ask-stable':
     case 'buckets':
     case 'linked':
+    case 'rights-notes':
     case 'seat':
     case 'seat-left':
     case 'trace':

@@ -14,9 +14,12 @@ import type { Uploads } from '../sync/upload/upload.ts';
 import { LostEdits } from './outcomes/lost-edits.ts';
 import type { Monitor, MonitorParts } from './members/monitor.ts';
 import { Outcomes } from './outcomes/outcomes.ts';
+import type { HiddenRecords } from './leaves/hidden-records.ts';
 import { OwnWriterId } from './leaves/own-writer-id.ts';
 import type { Peer } from './links/peer.ts';
 import { RefusalInbox } from './outcomes/refusal-inbox.ts';
+import { CarriedNotes } from './recovery/carried-notes.ts';
+import { KeptData } from './recovery/kept-data.ts';
 import { Returns } from './recovery/returns.ts';
 import type { RoleHooks, RoleMaker, RoleMessage, RoleParts } from './role.ts';
 import type { WallClock } from './checks/wall-clock.ts';
@@ -43,6 +46,8 @@ export class LeafRole implements RoleHooks {
   readonly #uploads: Uploads | null;
   readonly #lostEdits: LostEdits;
   readonly #writerId: OwnWriterId;
+  readonly #kept: KeptData;
+  readonly #notes: CarriedNotes;
 
   constructor(parts: RoleParts, journal: Journal | null) {
     this.journal = journal;
@@ -51,7 +56,10 @@ export class LeafRole implements RoleHooks {
     this.refusals = new RefusalInbox(parts.core);
     this.refusals.open();
     const { core, history, replica } = parts;
-    this.authorWait = new AuthorWait(core, () => parts.now().wallMs);
+    this.authorWait = new AuthorWait(core);
+    const hidden = (): HiddenRecords => replica.holding.hidden;
+    this.#kept = new KeptData({ core, wait: this.authorWait, hidden, hangUp: parts.hangUp });
+    this.#notes = new CarriedNotes(core, () => parts.now().wallMs);
     const durable = (): number => replica.batches.durable;
     this.outcomes = new Outcomes({ core, refusals: this.refusals, history, durable });
     this.#uploads = history && {
@@ -87,11 +95,15 @@ export class LeafRole implements RoleHooks {
 
   handle({ link }: Peer, message: RoleMessage): void {
     if (message.type === 'seat') this.#writerId.onOffer(link, message);
+    if (message.type === 'rights-notes') this.#notes.received(link, message.notes);
   }
 
   ready(link: Link): void {
     this.#confirm();
     this.returns?.ready(link);
+    if (link.info?.role !== 'member') return;
+    this.#kept.ready(link);
+    this.#notes.ready(link);
   }
 
   caughtUp(link: Link): void {
@@ -114,6 +126,7 @@ export class LeafRole implements RoleHooks {
     this.#lostEdits.advance();
     this.#confirm();
     this.returns?.advance();
+    this.#kept.advance();
   }
 
   /** The confirmed state follows the writes that the app is told are saved. */
@@ -131,6 +144,7 @@ export class LeafRole implements RoleHooks {
   sweep(): void {
     this.#uploads?.history.sweep();
     this.#uploads?.history.confirmed.sweep();
+    this.#kept.sweep();
   }
 
   closing(): void {

@@ -118,7 +118,8 @@ export class MemberRole implements RoleHooks {
     this.rules = new Rules({ core, now, links, writing, corrupt, hash, features, ledgerOf, shownAt, cluster }, rules);
     this.#missingRules = cluster && new MissingRules(cluster, core.links, parts.hangUp);
     const isLarger = (grant: Grant, bytes: number): boolean => this.rules.usage.of(grant, bytes) > bytes;
-    this.recovery = new Recovery({ core, links, writing, now, hangUp: parts.hangUp, isLarger });
+    const { inquiries } = this.rules;
+    this.recovery = new Recovery({ core, links, writing, now, hangUp: parts.hangUp, isLarger, inquiries });
     const isDown = (node: string): boolean => this.#monitor?.detector.stateOf(node) === 'down';
     this.horizon = new Horizon({ core, now, isDown });
     const report = (link: Link): void => this.horizon.report(link);
@@ -188,7 +189,10 @@ export class MemberRole implements RoleHooks {
     const sender = new Sender(this.#core, link, nowMs, Answers);
     const trustOf = (rights: LeafRights): LeafTrust =>
       new LeafTrust(this.#core, link, rights, this.#accounts, this.#authors);
-    const gate = this.rules.gate(link, receiveHooks, () => this.recovery.postponesRefusal(link));
+    const gate = this.rules.gate(link, receiveHooks, {
+      postponesRefusal: () => this.recovery.postponesRefusal(link),
+      awaitsOperator: () => this.recovery.awaitsOperator(link),
+    });
     const beginRecovery: LeafParts['beginRecovery'] = (message, own) => this.recovery.begin(link, message, own);
     const receiver = new Receiver(this.#core, link, receiveHooks, { trustOf, gate, beginRecovery, receiveUpload });
     return { link, sender, receiver, traces: new Traces() };
@@ -270,6 +274,8 @@ export class MemberRole implements RoleHooks {
         return this.#leafQuorums.asked(link, message, now);
       case 'linked':
         return this.#secondHop.onLinked(link, message);
+      case 'rights-notes':
+        return this.recovery.rightsNotes.returned(link, message.notes);
       case 'seat':
         return this.writerIds.onMessage(link, message);
       case 'seat-left':
@@ -361,6 +367,7 @@ export class MemberRole implements RoleHooks {
     this.quietLinks?.sweep(now);
     this.horizon.sweep(now);
     this.rules.sweep(now);
+    this.recovery.sweep(now);
     this.contacts.sweep(now);
     this.duplicates.sweep(now);
     this.keyExpiry.sweep(now);

@@ -24,6 +24,7 @@ import type { Contents } from './checks/contents.ts';
 import type { ExpiryTurns } from './data/expiry-turns.ts';
 import type { Bootstrap, BootstrapParts } from './links/bootstrap.ts';
 import type { Horizon } from './members/horizon.ts';
+import type { HiddenRecords } from './leaves/hidden-records.ts';
 import type { Leaves } from './leaves/leaves.ts';
 import type { Leaving, LeavingParts } from './members/leaving.ts';
 import type { Links } from './links/links.ts';
@@ -66,7 +67,7 @@ export interface RoleParts {
     readonly roster: Roster;
     readonly removals: { readonly isIdle: boolean };
     readonly batches: { readonly durable: number; isDirty: boolean };
-    readonly holding: { readonly grant: Grant | undefined };
+    readonly holding: { readonly grant: Grant | undefined; readonly hidden: HiddenRecords };
     readonly reach: { holds(path: Path): boolean };
     readonly linkTimers: { isAdvanceDue: boolean };
   };
@@ -87,7 +88,19 @@ export type RoleMaker = (parts: RoleParts) => RoleHooks;
 /** The messages that a member and a leaf handle differently. */
 export type RoleMessage = Extract<
   Message,
-  { type: 'ask-stable' | 'buckets' | 'fetch' | 'fetched' | 'holds' | 'linked' | 'seat' | 'seat-left' | 'trace' }
+  {
+    type:
+      | 'ask-stable'
+      | 'buckets'
+      | 'fetch'
+      | 'fetched'
+      | 'holds'
+      | 'linked'
+      | 'rights-notes'
+      | 'seat'
+      | 'seat-left'
+      | 'trace';
+  }
 >;
 
 export interface RoleHooks

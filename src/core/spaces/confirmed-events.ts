@@ -48,8 +48,8 @@ export class ConfirmedEvents {
   sweep(): void {
     const { core } = this.#parts;
     const links = [...core.memberLinks].filter(({ isReady }) => isReady);
-    // A return is about to deliver those events.
-    if (links.length === 0 || links.some(({ isReturning }) => isReturning)) return;
+    // A return is about to deliver those events, or the leaf keeps them for one.
+    if (links.length === 0 || links.some(({ isReturning, keeps }) => isReturning || keeps !== null)) return;
     const lost = links
       .map(({ peer }) => peer.behind)
       .reduce((all, each) => all.intersect(each))

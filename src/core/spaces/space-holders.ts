@@ -17,6 +17,7 @@ import type { Grant } from '../cluster/grants.ts';
 import type { Identity } from '../cluster/identity.ts';
 import type { MemberEntry } from '../cluster/membership.ts';
 import type { RecoveryDevice, RecoveryWindow } from '../cluster/recovery-window.ts';
+import type { Attempt } from '../cluster/turned-away.ts';
 import type { Level, SyncState } from '../protocol/terms.ts';
 import type { Links } from '../replica/links/links.ts';
 import type { Quorum, RequestKind, SpaceRules } from '../sync/holders.ts';
@@ -39,6 +40,8 @@ export interface SpaceHost {
   recoveryWindow?(): RecoveryWindow | null;
   /** Absent on a leaf. */
   deviceReturned?(window: string, device: RecoveryDevice): void;
+  /** Absent on a leaf. */
+  deviceKeeps?(attempt: Attempt, isKeeping: boolean): void;
   /** The failure detector's opinion. */
   isTrusted(node: string): boolean;
   /** Whether the default space has a link to this member. Absent on a leaf. */
@@ -245,6 +248,10 @@ export class SpaceHolders implements SpaceRules {
 
   recoveryWindow(): RecoveryWindow | null {
     return this.#place.host.recoveryWindow?.() ?? null;
+  }
+
+  deviceKeeps(attempt: Attempt, isKeeping: boolean): void {
+    this.#place.host.deviceKeeps?.(attempt, isKeeping);
   }
 
   deviceReturned(window: string, device: RecoveryDevice): void {

@@ -1,87 +1,100 @@
 /**
- * Lets a leaf keep other leaves' writes that the members have lost, until their authors send them again.
+ * Lets a leaf keep the writes of others that the members have lost, until their authors send them again or the operator decides.
  *
  * A cluster is restored from a backup that lacks Ann's latest row. Bob's leaf reconnects first, and forwards that row. The
  * rules validate it with Bob's token, and a refusal would delete it on Ann's device too. So Bob's leaf says that it *awaits
- * authors*, and the member *declines* the row: it neither stores nor reverts it (declines.ts).
+ * authors*, and the member *declines* the row: it neither stores nor reverts it (declines.ts). The same goes for a row that
+ * a lost member wrote.
  *
  *     off ──a member declines──▶ on ──a review completes, and nothing in it was declined──▶ off
  *
- * After `AUTHOR_WAIT_MS` the leaf awaits no author any more, but the wait stays on until such a review.
+ * The leaf *gives up* the missing events once it has returned its data in a recovery window, or the operator has declined one.
+ * It then awaits no author, but the wait stays on until such a review.
  *
  * ⚑ decline-ends: the leaf differs from its member while the wait is on, perhaps only by a removal that no clock shows.
- * So it sends a *review*: a full round that offers everything again. It does so on each new link, and as soon as it awaits
- * no author any more. The member then refuses what it cannot accept, and its compensating writes make the two equal.
+ * So it sends a *review*: a full round that offers everything again. It does so on each new link, when the member has got more of
+ * the missing events, and as soon as it awaits no author. The member then refuses what it cannot accept, and its compensating
+ * writes make the two equal.
  *
- * The leaf stores one key while the wait is on:
- *
- *     h s f → the wall clock time at which the wait began
+ *     h s f → a number, which nothing reads      present while the wait is on
+ *     h s e → a window's id, and a clock         the events that were given up for that window
  */
 import { Writer } from '../../../crdts/encoding/bytes.ts';
-import type { Clock } from '../../../crdts/causality/clock.ts';
-import type { Actor } from '../../../crdts/causality/dot.ts';
-import type { Engine } from '../../../crdts/engine/engine.ts';
+import { Clock } from '../../../crdts/causality/clock.ts';
 import type { Key } from '../../../crdts/ordered/store.ts';
-import type { Identity } from '../cluster/identity.ts';
 import { readChecksummed, withChecksum } from './checksummed.ts';
+import type { Core } from './core.ts';
 import type { Link } from './link.ts';
 
-const SINCE: Key = 'h\0\0sf';
-
-/** Nothing tells whether an author's device still exists. This outlasts a holiday. */
-export const AUTHOR_WAIT_MS = 30 * 86_400_000;
-
-/** The parts of `Core` that the wait uses. */
-interface WaitCore {
-  readonly engine: Engine;
-  readonly identity: Identity;
-  log(level: 'warn', message: string): void;
-}
+const IS_ON: Key = 'h\0\0sf';
+const GIVEN_UP: Key = 'h\0\0se';
 
 /** The wait of one leaf, shared by its links. */
 export class AuthorWait {
-  readonly #core: WaitCore;
-  readonly #wallMs: () => number;
-  /** When a member first declined something. Null while the wait is off. */
-  #sinceMs: number | null;
+  readonly #core: Core;
+  #isOn: boolean;
+  #givenUp: { readonly window: string; readonly dots: Clock };
 
-  constructor(core: WaitCore, wallMs: () => number) {
+  constructor(core: Core) {
+    const { store } = core.engine;
     this.#core = core;
-    this.#wallMs = wallMs;
-    this.#sinceMs = readChecksummed(core.engine.store.get(SINCE), (reader) => reader.varint());
+    this.#isOn = store.get(IS_ON) !== undefined;
+    this.#givenUp = readChecksummed(store.get(GIVEN_UP), (reader) => ({
+      window: reader.byteStringBlob(),
+      dots: Clock.read(reader),
+    })) ?? { window: '', dots: new Clock() };
   }
 
-  /** The wall clock time at which the leaf gives the authors up. Null while the wait is off. */
-  get untilMs(): number | null {
-    return this.#sinceMs === null ? null : this.#sinceMs + AUTHOR_WAIT_MS;
+  get isOn(): boolean {
+    return this.#isOn;
   }
 
-  /** Whether this peer applies rules, and lacks events that another leaf may still deliver. */
-  awaitsAuthors({ info, peer }: Link): boolean {
-    if (info?.appliesRules !== true || this.#wallMs() >= (this.untilMs ?? Infinity)) return false;
-    for (const actor of peer.behind.actors()) if (this.#mayBeAnotherLeaf(actor)) return true;
-    return false;
+  /** Returns the saved events that this member lacks, and that the leaf has not given up. */
+  lostAt({ peer }: Link): Clock {
+    const lost = peer.behind.minus(this.#givenUp.dots);
+    const pending = this.#core.confirmed()?.pending;
+    if (pending !== undefined) return lost.minus(pending);
+    for (const actor of [...lost.actors()])
+      if (this.#core.identity.isOwn(actor)) lost.remove(actor, 1, Number.MAX_SAFE_INTEGER);
+    return lost;
   }
 
-  /** A leaf is not told of other leaves, so any actor that it does not know may be one. */
-  #mayBeAnotherLeaf(actor: Actor): boolean {
-    const { identity } = this.#core;
-    return !identity.isOwn(actor) && identity.nodes().get(identity.nodeOf(actor) ?? '')?.entry.role !== 'member';
+  awaitsAuthors(link: Link): boolean {
+    return !link.peer.behind.isEmpty && !this.lostAt(link).isEmpty;
+  }
+
+  /** Gives up the saved events among `lacking`. A later loss is a new one, so this returns false if it has had this window. */
+  giveUp(window: string, lacking: Clock): boolean {
+    if (window === this.#givenUp.window) return false;
+    this.#saveGivenUp(window, lacking.minus(this.#core.confirmed()?.pending ?? new Clock()));
+    return true;
+  }
+
+  /** These events are in their records again (src/core/replica/leaves/hidden-records.ts). */
+  awaitAgain(dots: Clock): void {
+    const { window, dots: givenUp } = this.#givenUp;
+    if (givenUp.overlaps(dots)) this.#saveGivenUp(window, givenUp.minus(dots));
+  }
+
+  #saveGivenUp(window: string, dots: Clock): void {
+    this.#givenUp = { window, dots };
+    const writer = new Writer();
+    writer.byteStringBlob(window);
+    dots.write(writer);
+    this.#core.engine.store.put(GIVEN_UP, withChecksum(writer.finish()));
   }
 
   /** Turns the wait on, unless it is on already. */
   begin(): void {
-    if (this.#sinceMs !== null) return;
-    this.#sinceMs = Math.max(0, Math.floor(this.#wallMs()));
-    const writer = new Writer();
-    writer.varint(this.#sinceMs);
-    this.#core.engine.store.put(SINCE, withChecksum(writer.finish()));
-    this.#core.log('warn', 'a member lacks writes of other devices; this leaf keeps them until those devices return');
+    if (this.#isOn) return;
+    this.#isOn = true;
+    this.#core.engine.store.put(IS_ON, withChecksum(Uint8Array.of(0)));
+    this.#core.log('warn', 'a member lacks saved data; this leaf keeps it until it is back or the operator decides');
   }
 
   end(): void {
-    this.#sinceMs = null;
-    this.#core.engine.store.delete(SINCE);
+    this.#isOn = false;
+    this.#core.engine.store.delete(IS_ON);
   }
 }
 
@@ -92,7 +105,7 @@ export class AuthorReviews {
   /**
    * - `owed`: a review is due while the wait is on. The link is newer than the wait, or a round has completed after a
    *   withheld one.
-   * - `resting`: the next review is due once the leaf awaits no author.
+   * - `resting`: the next review is due once the member has some of `#awaited`, or the leaf awaits no author.
    * - `withheld`: the last round could not complete, and another would not either (sender.ts).
    */
   #state: 'owed' | 'resting' | 'withheld';
@@ -100,27 +113,32 @@ export class AuthorReviews {
   #cleanTarget: Clock | null = null;
   /** The target of the latest review. */
   #target: Clock | null = null;
+  /** What the member lacked when it first declined something since the latest review began. Null if it has not. */
+  #awaited: Clock | null = null;
 
   constructor(wait: AuthorWait, link: Link) {
     this.#wait = wait;
     this.#link = link;
-    this.#state = wait.untilMs === null ? 'resting' : 'owed';
+    this.#state = wait.isOn ? 'owed' : 'resting';
   }
 
   get isDue(): boolean {
-    if (this.#wait.untilMs === null || this.#link.info?.role !== 'member' || this.#state === 'withheld') return false;
-    return this.#state === 'owed' || !this.#wait.awaitsAuthors(this.#link);
+    if (!this.#wait.isOn || this.#link.info?.role !== 'member' || this.#state === 'withheld') return false;
+    const mayBeClean = this.#awaited === null || !this.#link.peer.behind.contains(this.#awaited);
+    return this.#state === 'owed' || mayBeClean || !this.#wait.awaitsAuthors(this.#link);
   }
 
   /** Call when a review begins. */
   begun(target: Clock): void {
     this.#target = target;
     this.#cleanTarget = target;
+    this.#awaited = null;
   }
 
   /** Call when the member has declined something. */
   declined(): void {
     this.#cleanTarget = null;
+    this.#awaited ??= this.#wait.lostAt(this.#link);
     this.#wait.begin();
   }
 

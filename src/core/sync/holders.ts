@@ -8,6 +8,7 @@ import type { Actor, Dot } from '../../../crdts/causality/dot.ts';
 import type { Grant } from '../cluster/grants.ts';
 import type { MemberEntry } from '../cluster/membership.ts';
 import type { RecoveryDevice, RecoveryWindow } from '../cluster/recovery-window.ts';
+import type { Attempt } from '../cluster/turned-away.ts';
 import type { Level, SyncState } from '../protocol/terms.ts';
 
 /** A `session` is a read for which this replica does not count. A `sloppy` write also counts guest copies. */
@@ -63,6 +64,8 @@ export interface SpaceRules extends Holders {
   recoveryWindow(): RecoveryWindow | null;
   /** Tells the default space that a device has returned this space. */
   deviceReturned(window: string, device: RecoveryDevice): void;
+  /** Tells the default space whether a device keeps saved data of this space that the cluster lacks. */
+  deviceKeeps(attempt: Attempt, isKeeping: boolean): void;
   /** Whether the cluster has or had a member with this id. */
   isMember(node: string): boolean;
   /** Returns a member's entry in the membership table. */

@@ -52,6 +52,8 @@ export interface PeerInfo extends DeviceNamed {
   readonly keepsStocks: boolean;
   /** See `Hello.returns`. */
   readonly returns: boolean;
+  /** See `Hello.keepsLost`. */
+  readonly keepsLost: boolean;
   readonly readsHorizon: boolean;
   readonly readsCompressedUploads: boolean;
 }
@@ -163,6 +165,12 @@ export class Link {
   window: { readonly id: string } | null = null;
   /** On a leaf: this link carries the return of its confirmed state, and no other data. */
   isReturning = false;
+  /** On a leaf: the id of the window that the operator has declined. */
+  declinedWindow: string | null = null;
+  /** The dots of the leaf's latest `keeping`. Null while it keeps nothing. */
+  keeps: Clock | null = null;
+  /** The leaf's events that the member has held back on this link (rules/compensation/declines.ts and sender.ts add them). */
+  readonly held = new Clock();
 
   // src/core/spaces
   /** The link joins two members' copies of a space. */
@@ -409,6 +417,13 @@ export class Link {
 export function expectOnAll(links: Iterable<Link>, dots: () => Clock): void {
   let expected: Clock | undefined;
   for (const link of links) if (link.isQuiet) link.expect((expected ??= dots()));
+}
+
+/** Returns those of `dots` that the peer lacks. Some of them may be missing from the local `clock` too. */
+export function lackedBy({ peer }: Link, dots: Clock, clock: Clock): Clock {
+  const lacked = dots.minus(clock).minus(peer.ahead);
+  lacked.addAll(dots.intersect(peer.behind));
+  return lacked;
 }
 
 /** Decodes a clock from the peer. Throws `ClockTooLarge` if it exceeds the limits for a leaf. */

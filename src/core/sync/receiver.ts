@@ -138,7 +138,7 @@ export interface Gate {
    * Decides about the dead dots of a full round, and takes those out of `dead` that must stay. Without `isOwn`, others
    * deleted them. Returns false if the round must fail.
    */
-  validateRemovals(dead: Clock, isOwn: boolean): boolean;
+  validateRemovals(dead: Clock, isOwn: boolean, target: Clock): boolean;
   /** Acknowledges a message as soon as neither it nor an earlier one is held. */
   acknowledge(number: number, isRefused: boolean): void;
 }
@@ -435,6 +435,7 @@ export class Receiver {
       this.#round = null;
       return this.#acknowledge(true);
     }
+    round.target.removeAll(this.#link.held);
     if (!this.#trust.mayComplete(round.target, round.whole !== null)) {
       // ⚑ leaf-ahead: refuse, so that the peer does not count these events as held here.
       this.#round = null;
@@ -453,13 +454,13 @@ export class Receiver {
     const hasLostDelete = (): boolean => !isInTarget && engine.walk(round.dead.clone(), 1).length > 0;
     // A member would deliver the delete with its causes. The leaf's own writes do not wait for that.
     if (round.target.isEmpty && hasLostDelete() && this.#mayMemberDeliver()) return this.#acknowledge(true);
-    if (this.gate?.validateRemovals(round.dead, isInTarget) === false) return this.#acknowledge(true);
+    if (this.gate?.validateRemovals(round.dead, isInTarget, round.target) === false) return this.#acknowledge(true);
     if (!round.scopes.isEmpty) this.#core.count('round: alive applied');
     const isLostDelete = hasLostDelete();
     this.#core.confirmed()?.removed(round.dead, '', PATHS_END);
     engine.removeDead(heldOf(engine, round.dead), new Clock());
     if (isLostDelete) this.#hooks.repeatedDelete();
-    this.#hooks.from(this.#link, () => engine.complete(round.target));
+    this.#hooks.from(this.#link, () => engine.complete(round.target.minus(this.#link.held)));
     if (message.bases !== undefined && this.#link.info?.role === 'member')
       this.#core.count(
         this.#core.bases.adopt(message.bases, this.#link.peer.behind) ? 'base: adopted' : 'base: ignored',

@@ -340,6 +340,7 @@ export class Sender {
     this.#removals = mayLack ? core.engine.pathsKeptForContext().filter((path) => this.#link.wants(path)) : [];
     const isReview = this.#isReviewDue;
     if (isReview) this.#walked.clear();
+    this.#walked.addAll(this.#link.held);
     const target = this.#link.peer.behind.minus(this.#walked);
     if (isReview) this.#reviews?.begun(target);
     this.#isRoundKept = isReview || target.dotCount > PROMPT_DOTS_MAX;
@@ -413,6 +414,13 @@ export class Sender {
     this.#reviews?.declined();
   }
 
+  /** The member has held these events back. Only a new link offers them again (src/core/replica/recovery/kept-data.ts). */
+  held(dots: Clock): void {
+    this.#outbox.declined(dots);
+    this.#link.held.addAll(dots);
+    this.#walked.addAll(dots);
+  }
+
   /** All messages up to `upTo` are durable on the peer. If `isRefused`, it refused at least part of message `upTo`. */
   acknowledged(upTo: number, isRefused: boolean, now: Now): void {
     const { peer } = this.#link;
@@ -435,7 +443,7 @@ export class Sender {
       if (role === 'member' || identity.isOwn(actor)) gained.add(actor, from, to);
       else this.#walked.add(actor, from, to);
     });
-    this.#link.peer.gainedAll(gained);
+    this.#link.peer.gainedAll(gained.minus(this.#link.held));
     if (this.#link.isReturning) this.#returns?.completed(this.#link, this.#returnedCount);
     this.#reviews?.completed(target);
     this.#core.count('round: completed');

@@ -13,7 +13,7 @@ import type { Path } from '../../../crdts/encoding/path.ts';
 import { type Entry, ofKind } from '../../../crdts/records/record.ts';
 import { wallMsOf } from '../../../crdts/causality/timestamp.ts';
 import { decodeValue } from '../../../crdts/types/register.ts';
-import { isWindowOpen } from '../../core/cluster/recovery-window.ts';
+import { awaitsDevices } from '../../core/cluster/recovery-window.ts';
 import { descriptionIn } from '../../core/protocol/files.ts';
 import type { FileHome } from './home.ts';
 import { chunkPath, blobsOf, describingDots, descriptionPath, type Header, headerIn, keptUntilMs } from './records.ts';
@@ -63,7 +63,7 @@ export class FileUse {
    */
   #awaitedUntilMs(entries: readonly Entry[]): number {
     const window = this.#home.recoveryWindow();
-    if (window === null || !isWindowOpen(window, Date.now())) return 0;
+    if (window === null || !awaitsDevices(window, Date.now())) return 0;
     return entries.some(({ time }) => wallMsOf(time) <= window.openedAtMs) ? window.closesAtMs : 0;
   }
 

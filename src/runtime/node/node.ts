@@ -354,9 +354,9 @@ export class Node extends ReplicaView {
     return this.#state === 'open' ? (this.#replica.outcomes?.awaitedMembers ?? []) : [];
   }
 
-  /** On a leaf that keeps other leaves' writes which members have lost: the wall clock time at which it gives them up. */
-  keepsLostUntilMs(): number | null {
-    return this.#replica.authorWait?.untilMs ?? null;
+  /** Whether this leaf keeps saved data that a member has refused to take back. */
+  get keepsLost(): boolean {
+    return this.#replica.authorWait?.isOn === true || this.#replica.outcomes?.isHeldBack === true;
   }
 
   // ---------------------------------------------------------------- membership

@@ -14,7 +14,6 @@ import { undoHistory } from '../../../src/app/live/index.ts';
 import { type Authorize, generateKey, issueToken, restoreCluster, type Store } from '../../../src/index.ts';
 import { eventually } from '../../support/eventually.ts';
 import { openProxied } from '../../support/features/files.ts';
-import { contentsOf, LostCluster } from '../../support/replicas/lost-cluster.ts';
 import { freePort } from '../../support/network/ports.ts';
 import { Shifts } from '../../support/replicas/shifts.ts';
 import { openMember } from '../../support/features/spaces.ts';
@@ -179,26 +178,9 @@ test('F93: of two saved deliveries to a deleted row, only the last is handed bac
   expect(bob.refused.get().flatMap(({ rows }) => rows.map(({ values }) => values))).toEqual([{ left: { add: 3 } }]);
 });
 
-test.each([
-  { hasWindow: false, contents: {} },
-  { hasWindow: true, contents: { '@server/price': 4 } },
-])("F67: a restore loses the server's write that a device has (window: $hasWindow)", ({ hasWindow, contents }) => {
-  const cluster = new LostCluster();
-  const ann = cluster.device('ann');
-  cluster.backUp();
-  cluster.member.data.register('@server/price').set(4);
-  cluster.run();
-  expect(contentsOf(ann.node)).toEqual({ '@server/price': 4 });
-  cluster.restore();
-  if (hasWindow) cluster.openWindow();
-  cluster.bringBack(ann);
-  cluster.run(60_000);
-  expect(contentsOf(cluster.member)).toEqual(contents);
-});
-
 /**
  * An app whose `authorize` reads `members/`, which only the server writes. The backup has Ann and Bob in the space `old`. The server
- * then removes Bob. Ann's device has that when the cluster is restored with a window.
+ * then removes Bob, and does not call `reauthorize`. Ann's device has that when the cluster is restored with a window.
  */
 async function restoredTeam() {
   const [dir, port] = [temporaryDir(), await freePort()];

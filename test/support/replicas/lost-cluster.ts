@@ -2,6 +2,7 @@
 import { MemoryStore } from '../../../crdts/ordered/memory.ts';
 import type { Grant } from '../../../src/core/cluster/grants.ts';
 import { setWindow } from '../../../src/core/cluster/recovery-window.ts';
+import { turnedAwayIn } from '../../../src/core/cluster/turned-away.ts';
 import type { ReplicaOptions } from '../../../src/core/replica/contract.ts';
 import { refusalsIn } from '../../../src/core/replica/outcomes/stored-refusals.ts';
 import { roleInNodeWith } from '../../../src/core/replica/roles.ts';
@@ -10,8 +11,12 @@ import { type WireNode, World } from './wire.ts';
 
 export const FORBIDDEN = 'forbidden';
 
-/** Nobody may write the value `FORBIDDEN` or delete `locked`, and a key that starts with `@name/` is that user's. */
-const rule: Rule = ({ key, newValue, token }) =>
+/**
+ * Nobody may write the value `FORBIDDEN` or delete `locked`. A key that starts with `@name/` is that user's, and one that starts
+ * with `?` may be changed but not created.
+ */
+const rule: Rule = ({ key, oldValue, newValue, token }) =>
+  !(key.startsWith('?') && oldValue === undefined) &&
   newValue !== FORBIDDEN &&
   !(key === 'locked' && newValue === undefined) &&
   (!key.startsWith('@') || key.startsWith(`@${token?.user}/`));
@@ -120,6 +125,19 @@ export class LostCluster {
     const window = { id, openedAtMs: now.wallMs, closesAtMs: now.wallMs + durationMs, isClosed, users };
     this.member.replica.admin.writeSystem(setWindow(window), now);
     this.world.run(500);
+  }
+
+  decline(): void {
+    const now = this.world.now();
+    const id = String(++this.#windowCount).padStart(16, '0');
+    const window = { id, openedAtMs: now.wallMs, closesAtMs: now.wallMs, isClosed: true, users: null };
+    this.member.replica.admin.writeSystem(setWindow({ ...window, outcome: 'declined' }), now);
+    this.run(20_000);
+  }
+
+  /** The users whom the first member lists as keeping lost data. */
+  get listed(): string[] {
+    return turnedAwayIn(this.member.replica.engine, this.world.now().wallMs).map(({ user }) => user);
   }
 
   closeWindow(): void {

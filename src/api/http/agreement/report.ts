@@ -64,7 +64,7 @@ export function reportOf(
 
 /** Returns the node's status. It has `agreement` only if that is on or has failed, and `spaces` once they are enabled. */
 export function statusOf(call: Call): Status {
-  const { recovery, turnedAway, ...own } = call.store.status();
+  const { recovery, turnedAway, suspended, ...own } = call.store.status();
   // The errors of the sign-in provider name internal addresses, which an app's users must not see.
   const oidc = call.caller.token?.user === undefined ? call.context.oidc?.status : undefined;
   const feeds = own.state === 'open' ? visibleFeeds(call) : [];
@@ -85,9 +85,10 @@ export function statusOf(call: Call): Status {
     ...(feeds.length > 0 && { feeds }),
     ...(backups && { backups }),
     // `recovery` names the devices of all users, and reveals when members accept data without the write rules.
-    // `turnedAway` names other users too.
+    // These two name other users too.
     ...(recovery && call.caller.mode === 'admin' && { recovery }),
     ...(turnedAway && call.caller.mode === 'admin' && { turnedAway }),
+    ...(suspended && call.caller.mode === 'admin' && { suspended }),
     // A warning of the kind `duplicate` is about a retried write that two members have applied. It names the key, which
     // may be in a space that the caller's token does not cover.
     ...(warnings && { warnings: warnings.filter(({ kind }) => kind !== 'duplicate' || call.caller.mode === 'admin') }),

@@ -215,7 +215,16 @@ const STATUS: Schema = object(
         { user: TEXT, space: TEXT, atMs: NUMBER },
         {
           description:
-            'A user whose device claims data that the cluster lacks, in a space to which they have lost a right. Only mode `admin` sees it.',
+            'A user whose device claims saved data that the cluster lacks. `space` is empty for the default space. Only mode `admin` sees it.',
+        },
+      ),
+    ),
+    'suspended?': list(
+      object(
+        { user: TEXT, space: TEXT, atMs: NUMBER },
+        {
+          description:
+            'A right that was changed after the backup from which the cluster was restored. `space` is empty for all spaces. Only mode `admin` sees it.',
         },
       ),
     ),

@@ -69,6 +69,19 @@ export const RECOVERY_ROUTES: readonly Route[] = [
     codes: ['StorageReadOnly'],
     handle: (call) => answerAfter(call, (recovery) => recovery.close()),
   },
+  {
+    method: 'POST',
+    path: '/v1/recovery/decline',
+    /**
+     * Devices then revert what the write rules refuse, and erase what they have no right to. That cannot be undone. It closes
+     * an open window.
+     */
+    summary: 'Give up the saved data that only devices have',
+    needs: 'admin',
+    answer: ANSWER,
+    codes: ['StorageFull', 'StorageReadOnly'],
+    handle: (call) => answerAfter(call, (recovery) => recovery.decline()),
+  },
 ];
 
 async function answerAfter({ store }: Call, change: (recovery: RecoveryOperator) => unknown): Promise<Answer> {

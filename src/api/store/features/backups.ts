@@ -6,7 +6,6 @@ import { changesBetween } from '../../../runtime/backup/history/changes.ts';
 import type { Undeleted } from '../../../runtime/backup/history/contract.ts';
 import { scanForExpired } from '../../../runtime/backup/history/deletes.ts';
 import { recordsOf } from '../../../runtime/backup/history/missing.ts';
-import type { BackupHeader } from '../../../runtime/backup/format.ts';
 import { Schedule } from '../../../runtime/backup/history/schedule.ts';
 import { chooseBackup, KeyTally, Undelete } from '../../../runtime/backup/history/undelete.ts';
 import type { BackupsConfig } from '../../../runtime/options/backups.ts';
@@ -15,25 +14,13 @@ import type { LocalSpace } from '../space/local-space.ts';
 import { BackupCopies } from './backup-copies.ts';
 import type { Feature } from './feature.ts';
 
-export { lastHeadersIn } from '../../../runtime/backup/history/others.ts';
-
 export interface MemberBackups extends Feature {
   readonly operator: ApiBackups;
   /** Call once the store is open. */
   start(): Promise<void>;
 }
 
-/**
- * `found` are the backups that were in the directory before the member could be reached. It is empty unless the member
- * has write rules. From them, the member notices that it has lost its data (src/core/replica/recovery/empty-member.ts).
- */
-export function memberBackups(
-  local: LocalSpace,
-  options: BackupsConfig,
-  found: readonly BackupHeader[],
-): MemberBackups {
-  for (const { node, clock } of found)
-    if (node !== local.node.id) local.replica.recovery?.emptyMember.backups.push(clock);
+export function memberBackups(local: LocalSpace, options: BackupsConfig): MemberBackups {
   const config = { ...options, dir: resolve(options.dir) };
   const schedule: Schedule = new Schedule({
     config,

@@ -1,4 +1,4 @@
-/** Opens and closes a member's recovery window, and adds its progress to the status (src/core/replica/recovery/). */
+/** Opens, closes and declines a member's recovery window, and adds its progress to the status (src/core/replica/recovery/). */
 import {
   isWindowOpen,
   type RecoveryDevice,
@@ -9,7 +9,15 @@ import {
   WINDOW_MS_MAX,
   windowIn,
 } from '../../../core/cluster/recovery-window.ts';
-import { TURNED_AWAY, type TurnedAway, turnedAwayIn } from '../../../core/cluster/turned-away.ts';
+import { ASK, DOUBTS, type SuspendedRight, suspendedIn } from '../../../core/cluster/rights-changes.ts';
+import {
+  type Attempt,
+  clearList,
+  editOfList,
+  TURNED_AWAY,
+  type TurnedAway,
+  turnedAwayIn,
+} from '../../../core/cluster/turned-away.ts';
 import { hex } from '../../../core/protocol/terms.ts';
 import {
   concernsDevices,
@@ -20,6 +28,7 @@ import {
 } from '../../../core/replica/recovery/devices.ts';
 import { isUser } from '../../../platform/auth/issuer.ts';
 import { check, checkInteger, checkOptions } from '../../../platform/system/checks.ts';
+import { noteCipherOf } from '../../../runtime/keys/note-cipher.ts';
 import { now } from '../../../runtime/node/node.ts';
 import type { RecoveryOperator, RecoveryOptions, RecoveryStatus } from '../../types/recovery.ts';
 import type { StoreStatus } from '../../types/status.ts';
@@ -33,7 +42,13 @@ const LISTED_MAX = 500;
 const PAUSE_FACTOR = 20;
 
 export interface RecoveryFeature extends Feature {
-  readonly operator: RecoveryOperator;
+  readonly operator: RestoringOperator;
+}
+
+/** What `store.recovery` is, for take-over.ts. */
+export interface RestoringOperator extends RecoveryOperator {
+  /** Replaces any window by the note that the cluster was restored, and that the operator has yet to decide. */
+  leaveUndecided(): Promise<void>;
 }
 
 type Progress = Pick<RecoveryStatus, 'devices' | 'returnedCount' | 'awaitedCount'>;
@@ -47,7 +62,11 @@ export function memberRecovery(space: LocalSpace, randomBytes: (count: number) =
   let shown: RecoveryWindow | null | undefined;
   /** Undefined after a change, which includes the removal of an expired entry. */
   let turnedAway: TurnedAway[] | undefined;
+  /** Undefined after a change. */
+  let suspended: SuspendedRight[] | undefined;
+  if (config.keyring !== null) replica.recovery?.rightsNotes.sealWith(noteCipherOf(config.keyring));
   replica.changeListeners.add((path) => {
+    if (path.startsWith(DOUBTS) || path.startsWith(ASK)) suspended = undefined;
     if (path.startsWith(TURNED_AWAY)) turnedAway = undefined;
     if (path === WINDOW) shown = undefined;
     isOutdated ||= last !== undefined && concernsDevices(path);
@@ -69,7 +88,14 @@ export function memberRecovery(space: LocalSpace, randomBytes: (count: number) =
     await node.disk.limited(node.flush());
   };
 
-  const operator: RecoveryOperator = {
+  const writeOutcome = (outcome: 'undecided' | 'declined', durationMs: number): Promise<void> => {
+    const openedAtMs = Date.now();
+    const closesAtMs = openedAtMs + durationMs;
+    node.change((_, at) => clearList(replica.engine).map((edit) => replica.admin.writeSystem(edit, at)));
+    return write({ id: hex(randomBytes(8)), openedAtMs, closesAtMs, isClosed: true, users: null, outcome });
+  };
+
+  const operator: RestoringOperator = {
     open: async (options = {}) => {
       const { durationMs, users } = checkRecovery(options);
       space.checkOpen();
@@ -90,15 +116,23 @@ export function memberRecovery(space: LocalSpace, randomBytes: (count: number) =
       await write({ ...before, closesAtMs: Math.min(before.closesAtMs, Date.now()), isClosed: true });
       config.logger.info({}, 'the recovery window is closed');
     },
+    decline: async () => {
+      space.checkOpen();
+      node.disk.checkRoom();
+      await writeOutcome('declined', 0);
+      config.logger.warn({}, 'the saved data that only devices have is given up');
+    },
+    leaveUndecided: () => writeOutcome('undecided', WINDOW_MS_DEFAULT),
   };
 
-  const status = (): Pick<StoreStatus, 'recovery' | 'turnedAway'> => {
+  const status = (): Pick<StoreStatus, 'recovery' | 'turnedAway' | 'suspended'> => {
     // A store that is closing may have released its storage.
     if (node.state !== 'open') return {};
     const window = shown === undefined ? (shown = windowIn(replica.engine)) : shown;
     turnedAway ??= turnedAwayIn(replica.engine, Date.now());
-    const listed = turnedAway.length > 0 && { turnedAway };
-    if (window === null) return { ...listed };
+    suspended ??= suspendedIn(replica.engine);
+    const listed = { ...(turnedAway.length > 0 && { turnedAway }), ...(suspended.length > 0 && { suspended }) };
+    if (window === null || window.outcome !== undefined) return listed;
     const { openedAtMs, closesAtMs, users } = window;
     const progress = progressIn(window);
     const isOpen = isWindowOpen(window, Date.now());
@@ -114,6 +148,15 @@ export function noteSpaceReturn({ node, replica }: LocalSpace, window: string, d
     const { engine, admin } = replica;
     if (isWriterOfSpaces(engine.store, device.node) && returnOf(engine, window, device.node) === null)
       admin.writeSystem(noteReturn(window, device), now());
+  });
+}
+
+/** Lists a device that keeps saved data of a named space which the cluster lacks, or removes its entry. */
+export function noteKeeping({ node, replica }: LocalSpace, attempt: Attempt, isKeeping: boolean): void {
+  if (node.state !== 'open') return;
+  node.run(() => {
+    const edit = editOfList(replica.engine, attempt, isKeeping, Date.now());
+    if (edit !== null) replica.admin.writeSystem(edit, now());
   });
 }
 

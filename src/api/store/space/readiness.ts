@@ -28,6 +28,9 @@ export interface LeafMemory {
 /** Long enough for a laptop's Wi-Fi to reconnect and for a busy disk. */
 const LEAVE_TIMEOUT_MS = 30_000;
 
+/** The latest time that a `Date` can have. */
+const LAST_DATE_MS = 8.64e15;
+
 export class Readiness {
   readonly #node: Node;
   readonly #memory: LeafMemory | undefined;
@@ -69,13 +72,12 @@ export class Readiness {
     const storedMs = Math.max(this.#node.delivery.metMs ?? 0, this.#memory?.metMs ?? 0);
     const sinceMs = this.#node.delivery.disconnectedMs ?? (storedMs || this.#reopenedMs);
     const waitingFor = this.#node.awaitedMembers();
-    const keepsLostUntilMs = this.#node.keepsLostUntilMs();
     return {
       onlyHere,
       savedOn: complete.length,
       offlineSinceMs: isOffline ? (sinceMs ?? null) : null,
       ...(waitingFor.length > 0 && { waitingFor }),
-      ...(keepsLostUntilMs !== null && { keepsLostUntilMs }),
+      ...(this.#node.keepsLost && { keepsLostUntilMs: LAST_DATE_MS }),
     };
   }
 

@@ -11,8 +11,8 @@
  * since have got an earlier write, and not have advertised it yet.
  * ⚑ confirm-fence: a member closes the leaf's earlier links before it answers, because writes may still be in flight on
  * them, or held for the write rules. So the first member to get a write got it before answering.
- * ⚑ discard-confirmed: while a recovery window is open, another device may still return saved events of that leaf. Discarding them
- * would make members drop them. So the leaf also lists those in `ask-stable`, and a member that lacks one waits for the window to close.
+ * ⚑ discard-confirmed: while a recovery window is open, or the leaf keeps lost data, saved events of that leaf may still return.
+ * Discarding them would make members drop them. So the leaf also lists those in `ask-stable`, and a member that lacks one waits.
  *
  * Catching up may reveal more members. The poll starts again if the set of members changes or one of their links closes.
  */
@@ -65,7 +65,7 @@ export class Confirmations {
     const record = this.#recordOf(node);
     const asked = decodeClock(dots);
     if (!record.overlaps(asked)) return false;
-    if (isWindowOpen && !engine.clock.contains(asked)) return true;
+    if ((isWindowOpen || link.keeps !== null) && !engine.clock.contains(asked)) return true;
     this.#core.space?.demand();
     // The leaf has heard of a node that is unknown here. It may be a member that the leaf has written to.
     const unseen = link.peer.ahead.minus(engine.clock);

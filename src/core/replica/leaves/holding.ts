@@ -13,17 +13,19 @@
  * links close, and the keys that are no longer held are evicted, a slice at a time.
  *
  * When the token stops covering a held prefix, the leaf cannot wait, because members would refuse it. It evicts those
- * keys at once, and withholds its own writes to them (withholding.ts). Unsent writes to keys that have become read-only
+ * keys at once, and withholds its own writes to them (withholding.ts). It keeps a hidden copy of the saved ones until a member
+ * is known to have them (hidden-records.ts). Unsent writes to keys that have become read-only
  * are found when the leaf meets a member. They are withheld too, and their records are fetched again as after widening.
  *
  * Invariant: every wanted prefix is held, and the token covers every held prefix.
  *
  * ⚑ narrow-safe: nothing is evicted before a member has it durably, because the leaf may have the only copy. The
- * exception is a lost right, and then the leaf's own writes are kept for the app.
+ * exception is a lost right, and then the records are kept outside the engine.
  * ⚑ narrow-actor: after narrowing, the leaf writes under a new actor, and its `complete` messages no longer cover its
  * earlier actors. Some of their events were evicted, so the leaf cannot send them. A `complete` would make a member add
  * those events to its clock without having received them.
  */
+import type { Clock } from '../../../../crdts/causality/clock.ts';
 import type { Dot } from '../../../../crdts/causality/dot.ts';
 import type { Engine } from '../../../../crdts/engine/engine.ts';
 import { HearsayError } from '../../../../crdts/errors/error.ts';
@@ -39,6 +41,7 @@ import type { ReplicationBacklog } from '../../sync/rounds/replication-backlog.t
 import type { Link } from '../../sync/link.ts';
 import type { History } from '../../sync/upload/history.ts';
 import { FINAL, LACKING, UNCHECKED, Withholding } from '../outcomes/withholding.ts';
+import { HiddenRecords } from './hidden-records.ts';
 import { kindPrefix } from '../../../../crdts/engine/key-layout.ts';
 
 /** Prefixes per leaf. Every record is checked against each of them, here and on members. */
@@ -70,10 +73,13 @@ export interface HoldingParts {
   /** Gives the shares of unwanted stocks to a member. Returns true if the eviction must wait. */
   readonly returnShares: () => boolean;
   readonly touched: () => void;
+  /** Hidden records with these events are back. */
+  readonly revealed: (dots: Clock) => void;
 }
 
 export class Holding {
   readonly withholding: Withholding;
+  readonly hidden: HiddenRecords;
   /** The claims of this leaf's token, if it has one. */
   grant: Grant | undefined;
   readonly #parts: HoldingParts;
@@ -99,6 +105,7 @@ export class Holding {
     this.#wanted = saved[0] === undefined ? parts.core.identity.interests : saved[0];
     this.#leaving = saved[2] === true ? (saved[1] ?? null) : undefined;
     this.#asked = saved[3];
+    this.hidden = new HiddenRecords(parts.core);
     this.withholding = new Withholding(parts.core, parts.history, () => this.#reconnect());
   }
 
@@ -144,6 +151,8 @@ export class Holding {
       // A store without a cluster has sent nothing, so its rounds may complete the withheld dots like any others.
       const isNew = identity.cluster === null;
       this.#letAllGo();
+      const ranges = isNew ? [] : outside(before, granted);
+      this.hidden.hide(ranges.flatMap(([start, end]) => Array.from(engine.records(start, end), ([path]) => path)));
       this.withholding.withhold(engine.clock, isKept, isNew ? FINAL : UNCHECKED);
       this.#parts.history?.withhold(isKept);
       if (!isNew) this.withholding.addUnconfirmed();
@@ -161,9 +170,16 @@ export class Holding {
   /** Sets the prefixes that the app asks for. Throws `TooManyPrefixes`. */
   hold(asked: Prefixes): void {
     this.#want(eitherOf(bothOf(asked, prefixesOf(this.grant)), []));
+    this.#reveal();
     if (JSON.stringify(asked) === JSON.stringify(this.#asked)) return;
     this.#asked = asked && [...asked];
     this.#save();
+  }
+
+  /** The links are closed whenever the leaf may send more than before, so the next ones offer these records. */
+  #reveal(): void {
+    const dots = this.hidden.reveal(this.#parts.maySend);
+    if (!dots.isEmpty) this.#parts.revealed(dots);
   }
 
   #want(wanted: Prefixes): void {
@@ -267,6 +283,7 @@ export class Holding {
     this.withholding.check(link, LACKING);
     const paths = this.withholding.withhold(link.peer.behind, this.#parts.maySend, LACKING);
     if (paths.length === 0) return false;
+    this.hidden.hide(paths);
     this.#parts.history?.withhold(this.#parts.maySend);
     this.#reconnect();
     this.withholding.addUnconfirmed();

@@ -166,7 +166,7 @@ export class HelloExchange {
       ...(this.#parts.offersUploads(link) && { readsUploads: true }),
       ...(this.#parts.returns() && { returns: true }),
       ...(this.#parts.appliesRules(link) && { judges: true }),
-      ...(role === 'leaf' && { keepsRefusals: true }),
+      ...(role === 'leaf' && { keepsRefusals: true, keepsLost: true }),
       ...(identity.hasSpaces && { hasSpaces: true }),
       ...(identity.hasRestoredSpaces && { hasRestoredSpaces: true }),
       ...(introduction.isLone && this.#hasKeys() && { hasKeys: true }),
@@ -217,6 +217,7 @@ export class HelloExchange {
       keepsRefusals: hello.keepsRefusals === true,
       keepsStocks: hello.keepsStocks === true,
       returns: hello.returns === true,
+      keepsLost: hello.keepsLost === true,
       readsHorizon: hello.readsHorizon === true,
       readsCompressedUploads: hello.readsCompressedUploads === true,
     };

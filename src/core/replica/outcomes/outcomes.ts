@@ -190,6 +190,11 @@ export class Outcomes {
     return [...new Set(awaited)].filter((member) => holders.listed().has(member)).sort();
   }
 
+  /** Whether a connected member holds back one of this leaf's batches (../recovery/kept-data.ts). */
+  get isHeldBack(): boolean {
+    return [...this.#core.memberLinks].some(({ peer, held }) => !peer.contains(held));
+  }
+
   get #stored(): Stored {
     const { store } = this.#core.engine;
     const version = versionIn(store);

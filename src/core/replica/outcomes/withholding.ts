@@ -28,8 +28,8 @@
  *    unconfirmed writes. That discards a7. The actors are then disowned for good.
  *
  * ⚑ discard-confirmed: the leaf discards events only on a member that has confirmed. No member confirms while another
- * is down. During a recovery window after a restore, a member also does not confirm while it lacks one of the leaf's
- * events that had been saved, because another device may still return it.
+ * is down. After a restore, a member also does not confirm while it lacks one of the leaf's events that had been saved,
+ * and that a device may still return.
  */
 import { fromByteString, Reader, Writer } from '../../../../crdts/encoding/bytes.ts';
 import { Clock, dotsOf } from '../../../../crdts/causality/clock.ts';
@@ -200,9 +200,10 @@ export class Withholding {
     } else if (nowMs >= this.#askMs) {
       const dots = this.#nodeRecord();
       if (!link.peer.hasAll(dots)) return;
-      // During a recovery window, another device may have returned a withheld write to the member in the meantime.
-      if (link.window !== null) this.check(link, LACKING);
-      this.#askMs = nowMs + (link.window !== null && !link.peer.hasAll(this.#saved) ? WINDOW_ASK_MS : ASK_MS);
+      // After a restore, another device may have returned a withheld write to the member in the meantime.
+      const mayReturn = link.window !== null || link.keeps !== null;
+      if (mayReturn) this.check(link, LACKING);
+      this.#askMs = nowMs + (mayReturn && !link.peer.hasAll(this.#saved) ? WINDOW_ASK_MS : ASK_MS);
       dots.addAll(this.#saved);
       link.send({ type: 'ask-stable', shard: engine.shard, dots: encodeClock(dots) }, this.#core.batch());
     }

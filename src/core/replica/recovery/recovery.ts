@@ -1,6 +1,7 @@
 /**
  * A member's side of a recovery window (src/core/cluster/recovery-window.ts). It tells the leaves that the window admits, and
- * decides which of their records are joined without rules. returns.ts has the steps of a return.
+ * decides which of their records are joined without rules. returns.ts has the steps of a return. Until the operator opens
+ * a window or declines it, leaves keep what the cluster has lost (kept-data.ts).
  *
  * ⚑ window-token: a return passes every check of the leaf's token, like any other round.
  * ⚑ window-link: a link is admitted when it opens, and is closed when that changes. A return on any other link is an error.
@@ -17,7 +18,14 @@ import { fromByteString } from '../../../../crdts/encoding/bytes.ts';
 import type { SentRecord } from '../../../../crdts/records/record.ts';
 import { type Grant, notPermitted } from '../../cluster/grants.ts';
 import { bothOf } from '../../cluster/prefixes.ts';
-import { admitsUser, isWindowOpen, type RecoveryWindow, WINDOW, windowIn } from '../../cluster/recovery-window.ts';
+import {
+  admitsUser,
+  awaitsDevices,
+  isWindowOpen,
+  type RecoveryWindow,
+  WINDOW,
+  windowIn,
+} from '../../cluster/recovery-window.ts';
 import type { Begin, Returned } from '../../protocol/messages.ts';
 import { hex, unhex } from '../../protocol/terms.ts';
 import type { Core, Now } from '../../sync/core.ts';
@@ -27,11 +35,13 @@ import type { RecoveryRound } from '../../sync/receiver.ts';
 import { decodeSeen, type SeenUnder } from '../../sync/clocks/seen-lists.ts';
 import { encodeClock } from '../../sync/clocks/wire-clock.ts';
 import type { Links } from '../links/links.ts';
+import type { Inquiries } from '../rules/validation/inquiries.ts';
 import type { Writing } from '../writing.ts';
 import { DeadDots } from './dead-dots.ts';
 import { noteReturn, returnOf } from './devices.ts';
-import { EmptyMember } from './empty-member.ts';
+import { KeptReports } from './kept-reports.ts';
 import { RECONNECT } from './returns.ts';
+import { RightsNotes } from './rights-notes.ts';
 
 /** Nodes that each of the two sets below remembers. Forgetting one costs it a reconnect. */
 const NODES_MAX = 10_000;
@@ -43,13 +53,15 @@ export interface RecoveryParts {
   readonly links: Links;
   readonly writing: Pick<Writing, 'applyWhole' | 'repeatDelete'>;
   readonly now: () => Now;
+  readonly inquiries: Inquiries;
   readonly hangUp: (link: Link, code: string, reason: string) => void;
   /** Whether the data that this token may write is larger than `bytes`. */
   readonly isLarger: (grant: Grant, bytes: number) => boolean;
 }
 
 export class Recovery {
-  readonly emptyMember: EmptyMember;
+  readonly rightsNotes: RightsNotes;
+  readonly #reports: KeptReports;
   readonly #parts: RecoveryParts;
   readonly #core: Core;
   readonly #deadDots: DeadDots;
@@ -71,7 +83,8 @@ export class Recovery {
     this.#parts = parts;
     this.#core = parts.core;
     this.#deadDots = new DeadDots(parts.core.engine);
-    this.emptyMember = new EmptyMember(parts.core, parts.hangUp);
+    this.rightsNotes = new RightsNotes(parts);
+    this.#reports = new KeptReports(parts);
   }
 
   // ---------------------------------------------------------------- admitting links
@@ -81,11 +94,14 @@ export class Recovery {
     return space ? space.recoveryWindow() : windowIn(engine);
   }
 
+  get #current(): RecoveryWindow | null {
+    return this.#window === undefined ? (this.#window = this.#read()) : this.#window;
+  }
+
   /** Returns the window if it admits the link's leaf now. */
   #windowFor({ rights, info }: Link): RecoveryWindow | null {
     if (rights === null) return null;
-    if (this.#window === undefined) this.#window = this.#read();
-    const window = this.#window;
+    const window = this.#current;
     if (window === null || !isWindowOpen(window, this.#parts.now().wallMs)) return null;
     return admitsUser(window, rights.grant?.user) && !this.#overQuota.has(info?.node ?? '') ? window : null;
   }
@@ -96,11 +112,12 @@ export class Recovery {
    */
   mayBeOutdated(writtenMs: number, nowMs: number): boolean {
     const window = this.#read();
-    return window !== null && isWindowOpen(window, nowMs) && writtenMs <= window.openedAtMs;
+    return window !== null && awaitsDevices(window, nowMs) && writtenMs <= window.openedAtMs;
   }
 
   isOpen(nowMs: number): boolean {
-    return this.mayBeOutdated(0, nowMs);
+    const window = this.#read();
+    return window !== null && isWindowOpen(window, nowMs);
   }
 
   /** Whether the hello on this link may offer uploads. */
@@ -117,6 +134,9 @@ export class Recovery {
     const window = (link.window = this.#windowFor(link));
     const node = link.info?.node ?? '';
     const { engine } = this.#core;
+    const current = this.#current;
+    if (current?.outcome === 'declined')
+      link.send({ type: 'given-up', shard: engine.shard, window: unhex(current.id) }, this.#core.batch());
     if (window === null) return this.#allowUploads(link);
     link.send({ type: 'recovery', shard: engine.shard, window: unhex(window.id) }, this.#core.batch());
     if (link.info?.returns !== true && returnOf(engine, window.id, node) === null) this.#forwarding.add(link);
@@ -129,7 +149,9 @@ export class Recovery {
 
   /** Call when both clocks are known. */
   ready(link: Link): void {
-    this.emptyMember.ready(link);
+    if (link.rights === null) return;
+    this.#reports.ready(link);
+    this.rightsNotes.ready(link);
     if (link.window === null) return;
     if (this.#forwarding.has(link) && this.#ofOthers(link).isEmpty) this.#forwarded(link, 0);
     this.#tellOfDead(link);
@@ -145,12 +167,14 @@ export class Recovery {
   /** Call for every change to a system record. */
   changed(path: Path): void {
     this.#isWindowChanged ||= path === WINDOW;
+    this.rightsNotes.changed(path);
     if (this.#deadDots.changed(path)) this.#areNotesChanged = true;
   }
 
   /** Call after each event. It is cheap unless the window or a note has changed. */
   advance(): void {
     if (this.#isWindowChanged) this.#review();
+    this.rightsNotes.advance();
     if (!this.#areNotesChanged) return;
     this.#areNotesChanged = false;
     for (const { link } of this.#parts.links.awake) if (link.window !== null && link.isReady) this.#tellOfDead(link);
@@ -162,12 +186,38 @@ export class Recovery {
     this.#window = this.#read();
     if (JSON.stringify(before) === JSON.stringify(this.#window)) return;
     this.#overQuota.clear();
-    for (const link of [...this.#core.links.values()])
-      if (link !== except && link.window?.id !== this.#windowFor(link)?.id) this.#reconnect(link);
+    const isDeclined = this.#window?.outcome === 'declined';
+    for (const link of [...this.#core.links.values()]) {
+      const isChanged = link.window?.id !== this.#windowFor(link)?.id || (isDeclined && link.keeps !== null);
+      if (link !== except && isChanged) this.#reconnect(link);
+    }
+  }
+
+  sweep(now: Now): void {
+    this.#reports.sweep(now);
+    this.rightsNotes.sweep();
   }
 
   #reconnect(link: Link): void {
     this.#parts.hangUp(link, RECONNECT, 'The recovery window has changed for this leaf. Reconnect.');
+  }
+
+  // ---------------------------------------------------------------- before the operator decides
+
+  /** Handles the message `keeping`. */
+  keeping(link: Link, dots: Clock): void {
+    if (link.rights !== null) this.#reports.keeping(link, dots);
+  }
+
+  /**
+   * Call before refusing a batch of a leaf that has lost events. A leaf without `keepsLost` cannot have the batch held back, so
+   * this lists it, and returns true until the operator has opened or declined a window.
+   */
+  awaitsOperator(link: Link): boolean {
+    if (link.info?.keepsLost === true || (this.#current !== null && this.#current.outcome !== 'undecided'))
+      return false;
+    if (link.keeps === null) this.keeping(link, this.#ofOthers(link));
+    return true;
   }
 
   // ---------------------------------------------------------------- rounds

@@ -22,13 +22,13 @@ import { bothOf } from '../../cluster/prefixes.ts';
 import { unhex } from '../../protocol/terms.ts';
 import { readChecksummed, withChecksum } from '../../sync/checksummed.ts';
 import type { Core } from '../../sync/core.ts';
-import type { Link } from '../../sync/link.ts';
+import { lackedBy, type Link } from '../../sync/link.ts';
 import { SEEN_ITEMS_MAX, type SeenUnder } from '../../sync/clocks/seen-lists.ts';
 import type { Returning } from '../../sync/sender.ts';
 import type { History } from '../../sync/upload/history.ts';
 import { addForgotten, forgottenIn } from './forgotten.ts';
 
-/** The stored key of the last `Returned`. It and the layout in `#note` must stay readable. */
+/** The stored key of the last `Returned`. It and the layout in `#save` must stay readable. */
 const RETURNED: Key = 'h\0\0sr';
 /** Members that are cut off from each other can name different windows. The leaf must not return to them in turns. */
 const WINDOWS_MAX = 8;
@@ -91,7 +91,7 @@ export class Returns implements Returning {
 
   /** The id of the last window to which this replica has returned its data. */
   get lastWindow(): string | null {
-    return this.#returned?.window ?? null;
+    return this.#returned?.window || null;
   }
 
   /** The number of records that it sent then. */
@@ -108,6 +108,11 @@ export class Returns implements Returning {
   /** Whether the leaf can tell its confirmed state. Otherwise members treat it like a leaf of an earlier release. */
   get isAble(): boolean {
     return this.#parts.history.confirmed.isExact;
+  }
+
+  /** The leaf has got records back that its last return lacked. It returns again if that window is still open. */
+  again(): void {
+    if (this.#returned !== null) this.#save({ ...this.#returned, window: '' });
   }
 
   // ---------------------------------------------------------------- links
@@ -202,6 +207,7 @@ export class Returns implements Returning {
     for (const link of memberLinks) if (link.isReady) lost = lackedBy(link, lost, engine.clock);
     for (const actor of identity.ownActors) removeActor(lost, actor);
     this.onReturned?.(lost.clone());
+    this.#core.authorWait()?.giveUp(window, lost);
     lost.removeAll(this.#parts.history.confirmed.replacedDots);
     // Each link keeps its peer's clock as a difference from the local clock. So all links must close before the local
     // clock loses dots.
@@ -226,8 +232,12 @@ export class Returns implements Returning {
     const { confirmed, runs } = this.#parts.history;
     const { position } = confirmed;
     if (this.#returned) this.#earlierWindows = [...this.#earlierWindows, this.#returned.window].slice(-WINDOWS_MAX);
-    this.#returned = { window, recordCount, position };
     runs.givenUpBefore = position;
+    this.#save({ window, recordCount, position });
+  }
+
+  #save(returned: Returned): void {
+    const { window, recordCount, position } = (this.#returned = returned);
     const writer = new Writer();
     writer.byteStringBlob(window);
     writer.varint(recordCount === null ? 0 : recordCount + 1);
@@ -237,13 +247,6 @@ export class Returns implements Returning {
     }
     this.#core.engine.store.put(RETURNED, withChecksum(writer.finish()));
   }
-}
-
-/** Returns those of `dots` that the peer lacks. Some of them may be missing from the local clock too. */
-function lackedBy({ peer }: Link, dots: Clock, clock: Clock): Clock {
-  const lacked = dots.minus(clock).minus(peer.ahead);
-  lacked.addAll(dots.intersect(peer.behind));
-  return lacked;
 }
 
 const removeActor = (dots: Clock, actor: Actor): void => dots.remove(actor, 1, Number.MAX_SAFE_INTEGER);

@@ -43,7 +43,7 @@ import { Digests } from './validation/digests.ts';
 import { DocumentBarriers } from './validation/document-barriers.ts';
 import { Evaluator } from './validation/evaluator.ts';
 import type { Features } from './validation/features.ts';
-import { LinkGate } from './receiving/gate.ts';
+import { type GateParts, LinkGate } from './receiving/gate.ts';
 import type { HeldRecords } from './receiving/held-records.ts';
 import { Inquiries } from './validation/inquiries.ts';
 import { isNote, Notes, type Write } from './compensation/compensation-notes.ts';
@@ -155,8 +155,8 @@ export class Rules {
     this.#unsettled = new Unsettled(core, linksTo);
   }
 
-  /** Creates the gate through which one link's records reach the engine. See `GateParts` for `postponesRefusal`. */
-  gate(link: Link, receiveHooks: ReceiveHooks, postponesRefusal: () => boolean): Gate {
+  /** Creates the gate through which one link's records reach the engine. */
+  gate(link: Link, receiveHooks: ReceiveHooks, recovery: Pick<GateParts, 'postponesRefusal' | 'awaitsOperator'>): Gate {
     const { core, now, links, features } = this.#parts;
     const { evaluator, runner, compensations, inquiries, restores } = this;
     return new LinkGate({
@@ -164,7 +164,7 @@ export class Rules {
       now,
       link,
       receiveHooks,
-      postponesRefusal,
+      ...recovery,
       wake: () => links.parking?.wake(link),
       evaluator,
       runner,

@@ -8,7 +8,7 @@
  * that lacks only such events.
  *
  * A leaf also counts as in sync if the member lacks events that it has deferred (sender.ts) or declined
- * (author-wait.ts). Those states can end, so such events are not cached as not ours. `backlogOf` leaves out the
+ * (author-wait.ts), or saved ones that it has held back. Those states can end, so such events are not cached as not ours. `backlogOf` leaves out the
  * deferred events, but counts the declined ones.
  *
  * Only `isDelivered` finds out which events are not ours, and `backlogOf` uses what it has cached. A call of
@@ -78,6 +78,7 @@ export class ReplicationBacklog {
     this.#notOurs.set(link.peer, notOurs);
     const rest = lacking.minus(notOurs);
     if (link.declined !== null) rest.removeAll(link.declined);
+    if (!link.held.isEmpty) rest.removeAll(link.held.minus(this.#core.confirmed()?.pending ?? link.held));
     if (link.deferred !== null) rest.removeAll(link.deferred);
     // Check other writers' events first, so that they are classified even while local writes are in flight.
     for (const isOwn of [false, true]) {

@@ -176,7 +176,7 @@ export class BatchReader {
   }
 
   #isLacking({ actor, n }: Dot): boolean {
-    return !this.#link.peer.has(actor, n) && !this.#outbox.dots.has(actor, n);
+    return !this.#link.peer.has(actor, n) && !this.#outbox.dots.has(actor, n) && !this.#link.held.has(actor, n);
   }
 
   /** False if the event is *withheld*: the leaf has lost the permission to write to its path. */

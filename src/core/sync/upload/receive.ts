@@ -95,7 +95,7 @@ export function receiveUpload(parts: UploadParts, message: Upload): boolean {
     if (!take({ ...batch, records }, seen, isOneOfMany)) return false;
     link.rights?.checkOwn(range);
     // Events that were overwritten within the batch are in none of its records, but the clock must have them too.
-    if (!isSplit && !engine.clock.contains(range)) complete(range, isOneOfMany);
+    if (!isSplit && !engine.clock.contains(range) && !link.held.overlaps(range)) complete(range, isOneOfMany);
     return true;
   });
 }

@@ -149,7 +149,7 @@ export class Upload {
   }
 
   #advance(nowMs: number): boolean {
-    const { peer, info } = this.#link;
+    const { peer, info, held } = this.#link;
     const { runs } = this.#uploads.history;
     const state = this.#state;
     this.dueMs = Infinity;
@@ -157,23 +157,32 @@ export class Upload {
     switch (state.type) {
       case 'sending': {
         const isCaughtUp = state.position !== null && runs.firstFrom(state.position) === null;
-        return this.#sendIfDue(isCaughtUp ? null : runs.firstLacking(peer, state.position), nowMs);
+        return this.#sendIfDue(isCaughtUp ? null : this.#firstLacking(state.position), nowMs);
       }
       case 'refused': {
         if (!this.#outbox.isEmpty) return false;
-        const first = runs.firstLacking(peer, null);
+        const first = this.#firstLacking(null);
         if (first !== null && this.#backoff.afterRefusal(first, nowMs) === 'give up')
           return this.#turnOff('upload: stalled');
         this.#state = FROM_FIRST_LACKING;
         return this.#sendIfDue(first, nowMs);
       }
       case 'off':
-        if (!this.#outbox.isEmpty || [...peer.behind.actors()].some((actor) => runs.has(actor))) return true;
+        if (!this.#outbox.isEmpty || [...peer.behind.minus(held).actors()].some((actor) => runs.has(actor)))
+          return true;
         this.#state = FROM_FIRST_LACKING;
-        return this.#sendIfDue(runs.firstLacking(peer, null), nowMs);
+        return this.#sendIfDue(this.#firstLacking(null), nowMs);
       default:
         return unreachable(state);
     }
+  }
+
+  /** Returns the first event from `position` on that the member lacks and has not held back. */
+  #firstLacking(position: Dot | null): Dot | null {
+    const { peer, held } = this.#link;
+    const { runs } = this.#uploads.history;
+    const first = runs.firstLacking(peer, position);
+    return first && held.has(first.actor, first.n) ? runs.firstAmong(peer.behind.minus(held), first) : first;
   }
 
   /** `first` is the next event to send, or null if all are sent. The result is that of `advance`. */
@@ -256,7 +265,9 @@ export class Upload {
     const first = { actor: batch.actor, n: batch.from };
     const earlier = history.dependencies.of(first)?.earlier;
     if (earlier === undefined) return batch;
-    if (outcomes.isListedAsUnsaved(earlier)) return { ...batch, dependsOnRefused: true };
+    // A member that has held back a batch also holds back one that it would refuse.
+    if (outcomes.isListedAsUnsaved(earlier) || this.#link.held.overlaps(earlier))
+      return { ...batch, dependsOnRefused: true };
     const isLacking = !peer.contains(earlier);
     const mayRefuse = info?.appliesRules === true || this.#hasForcedRefusal;
     // The earlier batch may be in this message or in flight, and the member could still refuse it.

@@ -10,7 +10,8 @@ import { decodeUtf8, encodeUtf8, Reader, Writer } from '../../../../crdts/encodi
 import { HearsayError, hasCode } from '../../../../crdts/errors/error.ts';
 import { userOf } from '../../../core/cluster/fair-share.ts';
 import type { Grant } from '../../../core/cluster/grants.ts';
-import { forgetTurnedAway, noteTurnedAway } from '../../../core/cluster/turned-away.ts';
+import { windowIn } from '../../../core/cluster/recovery-window.ts';
+import { editOfList } from '../../../core/cluster/turned-away.ts';
 import type { Channel } from '../../../core/spaces/contract.ts';
 import { decodeClock, encodeClock } from '../../../core/sync/clocks/wire-clock.ts';
 import type { Logger } from '../../node/logger.ts';
@@ -49,14 +50,14 @@ export class HistoryCheck {
 
   /** Resolves with whether the leaf is turned away and keeps its copy. Rejects if no holder can tell now. */
   async isTurnedAway({ space, token, node, events }: HistoryQuestion, signal: AbortSignal): Promise<boolean> {
-    const isLacking = events !== null && !events.isEmpty && !(await this.#hasEvents(space, events, token, signal));
+    const isGivenUp = windowIn(this.#node.subject().engine)?.outcome === 'declined';
+    const isLacking =
+      events !== null && !events.isEmpty && !isGivenUp && !(await this.#hasEvents(space, events, token, signal));
     const attempt = { user: token.user ?? token.id, space, node };
     try {
       this.#node.change((replica, at) => {
         const { engine } = this.#node.subject();
-        const edit = isLacking
-          ? noteTurnedAway(engine, attempt, Math.floor(at.wallMs))
-          : forgetTurnedAway(engine, attempt);
+        const edit = editOfList(engine, attempt, isLacking, at.wallMs);
         if (edit === null) return;
         replica.admin.writeSystem(edit, at);
         if (isLacking)

@@ -3,29 +3,26 @@
  * replicates like a revocation, so it also reaches a member that is partitioned now. The deletion of a space
  * writes one too, because only its holders learn of it otherwise.
  *
- * A record outlives every answer that was cached before it, and then expires. There is one per user and space.
+ * A record outlives every answer that was cached before it, and then expires. There is one per user and space. One that names
+ * a user stays as long as a revocation, because devices carry it through a restore (src/core/cluster/rights-changes.ts).
  */
-import { decodeUtf8, encodeUtf8, fromByteString, toByteString } from '../../../../crdts/encoding/bytes.ts';
 import type { Engine } from '../../../../crdts/engine/engine.ts';
 import { hasCode } from '../../../../crdts/errors/error.ts';
 import { endOfPrefix, type Path } from '../../../../crdts/encoding/path.ts';
 import { ofKind, type StoredRecord } from '../../../../crdts/records/record.ts';
 import { setRegister } from '../../../../crdts/types/register.ts';
-import { REVOKED } from '../../../core/cluster/revocations.ts';
+import { REVOCATION_MS } from '../../../core/cluster/revocations.ts';
+import { ASK, DOUBTS, hasDoubts, pathOfRight, whoseRight } from '../../../core/cluster/rights-changes.ts';
 import type { Node } from '../../node/node.ts';
 import type { Write } from '../../node/write.ts';
 import type { ReauthorizeOptions } from './authorize.ts';
-
-/**
- * Followed by the user, a line feed and the space. Neither contains a control character, and empty means all. The paths
- * are stored, and members of other releases read them, so this format must not change.
- */
-const ASK: Path = `${REVOKED}ask:`;
 
 /** The longest time for which an answer may be cached. */
 export const CACHE_MS_MAX = 3_600_000;
 /** The second hour allows for wall clocks that differ. */
 const RECORD_MS = 2 * CACHE_MS_MAX;
+
+const PREFIXES = [ASK, DOUBTS];
 
 export class Reauthorizations {
   readonly #node: Node;
@@ -39,15 +36,21 @@ export class Reauthorizations {
   }
 
   write({ user = '', space = '' }: ReauthorizeOptions): Write {
-    const path = ASK + toByteString(encodeUtf8(`${user}\n${space}`));
-    return this.#node.write([setRegister(path, true, Date.now() + RECORD_MS)]);
+    const lifeMs = user === '' ? RECORD_MS : REVOCATION_MS;
+    const expires = hasDoubts(this.#engine, user) ? 0 : Date.now() + lifeMs;
+    return this.#node.write([setRegister(pathOfRight(ASK, { user, space }), true, expires)]);
   }
 
-  /** Returns the calls that are new in a batch. `paths` is null if the batch changed too many to list. */
+  /** Returns the calls that are new in a batch. A new doubt counts as one. `paths` is null if the batch changed too many to list. */
   changed(paths: readonly Path[] | null): ReauthorizeOptions[] {
     try {
-      const stored = paths ?? Array.from(this.#engine.records(ASK, endOfPrefix(ASK)), ([path]) => path);
-      const own = new Set([...stored.filter((path) => path.startsWith(ASK)), ...(paths ? [] : this.#seen.keys())]);
+      const stored =
+        paths ??
+        PREFIXES.flatMap((prefix) => Array.from(this.#engine.records(prefix, endOfPrefix(prefix)), ([path]) => path));
+      const own = new Set([
+        ...stored.filter((path) => PREFIXES.some((prefix) => path.startsWith(prefix))),
+        ...(paths ? [] : this.#seen.keys()),
+      ]);
       return [...own].filter((path) => this.#isNew(path, this.#engine.read(path))).map(callOf);
     } catch (error) {
       // A record that cannot be read may concern anyone.
@@ -68,6 +71,6 @@ export class Reauthorizations {
 }
 
 function callOf(path: Path): ReauthorizeOptions {
-  const [user, space] = decodeUtf8(fromByteString(path.slice(ASK.length))).split('\n');
+  const { user, space } = whoseRight(path.startsWith(ASK) ? ASK : DOUBTS, path);
   return { user: user || undefined, space: space || undefined };
 }

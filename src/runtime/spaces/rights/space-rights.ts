@@ -10,12 +10,14 @@
  * `reauthorize` names it (reauthorizations.ts). If a connection follows that answer, the member asks again at once.
  *
  * Invariants: a failure of the app, or its absence on this member (app-marker.ts), is never reported as a missing right.
- * An answer is not used if its question began before a `reauthorize` that this member knows of.
+ * An answer is not used if its question began before a `reauthorize` that this member knows of, or if a restore has put
+ * it in doubt (src/core/cluster/rights-changes.ts).
  */
 import { createHash } from 'node:crypto';
 import { HearsayError } from '../../../../crdts/errors/error.ts';
 import type { Path } from '../../../../crdts/encoding/path.ts';
 import type { AppClaims, Grant } from '../../../core/cluster/grants.ts';
+import { checkAnswer } from '../../../core/cluster/rights-changes.ts';
 import {
   accessOf,
   containsAccess,
@@ -68,6 +70,8 @@ interface Answer {
   readonly claims: AppClaims;
   /** Undefined while it is unknown or out of date. */
   access: SpaceAccess | undefined;
+  /** The last one, also once it is out of date. */
+  lastAccess?: SpaceAccess;
   /** Monotonic. */
   answeredMs: number;
   asking: Promise<SpaceAccess> | undefined;
@@ -89,6 +93,7 @@ export class SpaceRights {
   onDoubt: (user: string) => void = () => {};
   /** Called with the spaces that were deleted, or that a `reauthorize` names for all users. Tokens may list them. */
   onSpacesDoubt: (spaces: readonly string[]) => void = () => {};
+  readonly #node: Node;
   readonly #marker: AppMarker;
   readonly #questions: Questions | undefined;
   readonly #calls: Reauthorizations;
@@ -100,6 +105,7 @@ export class SpaceRights {
 
   constructor(node: Node, logger: Logger, { authorize, cacheMs = 300_000, timeoutMs = 10_000 }: RightsSettings = {}) {
     this.#questions = authorize && new Questions(authorize, timeoutMs, logger);
+    this.#node = node;
     this.#calls = new Reauthorizations(node);
     this.#marker = new AppMarker(node);
     this.#cacheMs = cacheMs;
@@ -230,7 +236,9 @@ export class SpaceRights {
       for (let tries = 0; tries < TRIES_MAX; tries++) {
         const question = { user, claims, space, begun, isFree: isFree || tries > 0 };
         const access = await (this.#questions as Questions).ask(question);
-        if (!answer.isOvertaken) return (answer.access = access);
+        if (answer.isOvertaken) continue;
+        this.#checkDoubts(answer, access);
+        return (answer.access = answer.lastAccess = access);
       }
       throw authorizeFailed(space, 'reauthorize was called again before each answer');
     } finally {
@@ -239,6 +247,25 @@ export class SpaceRights {
       this.#notify(answer);
       this.#file(answer);
     }
+  }
+
+  /** Notes a changed answer for a later restore. Throws `AuthorizeFailed` if the right is suspended, so devices keep their data. */
+  #checkDoubts({ user, space, lastAccess: before }: Answer, access: SpaceAccess): void {
+    const { isSuspended, edit } = checkAnswer(
+      this.#node.subject().engine,
+      { user, space },
+      { access, before },
+      Date.now(),
+    );
+    try {
+      if (edit !== null) this.#node.change((replica, at) => replica.admin.writeSystem(edit, at));
+    } catch (error) {
+      // The store is full, leaving or has failed, and reports that itself.
+      if (!(error instanceof HearsayError)) throw error;
+    }
+    if (!isSuspended) return;
+    const text = `The right to the space ${JSON.stringify(space)} is suspended, because it was changed after the backup from which the server was restored. Ask the operator to check "hearsay recovery status".`;
+    throw new HearsayError('AuthorizeFailed', text, { space });
   }
 
   #notify({ access, followers }: Answer): void {

@@ -1,5 +1,5 @@
 /**
- * Keeps a refusal from undoing the writes of other leaves, which a leaf only *forwards*.
+ * Keeps a refusal from erasing saved work that the cluster has lost. Some of it a leaf only *forwards*:
  *
  * 1. Ann resets a counter, as only she may. Bob's leaf receives the reset, and Bob adds 1.
  * 2. The cluster is restored from a backup that has neither write.
@@ -8,14 +8,18 @@
  * 4. A compensating write would now undo Ann's valid reset, on her own device too.
  *
  * ⚑ decline-others: the member cannot tell a forwarded write from a forged one, so it must not accept it in Ann's name.
- * But it need not refuse it either. Bob's leaf says that it *awaits authors*: it has writes of other leaves that the
+ * But it need not refuse it either. Bob's leaf says that it *awaits authors*: it has saved writes that the
  * member lacks (src/core/sync/author-wait.ts). The member then *declines* Ann's reset. It neither stores nor corrects
  * it, and does not add it to the clock. It validates Bob's +1 again on its own. Ann's leaf can send the reset later, and
  * is validated with her token.
+ *
+ * ⚑ history-kept: the leaf's own batch may be saved work too, or build on lost data, or have replaced some. So while the leaf
+ * says `keeping` (../../recovery/kept-data.ts), the member *holds back* a batch that it would refuse. That is as a decline,
+ * except that the leaf's rounds complete without those events. Later uploads go on, unless they write to the same key.
  */
 import { Clock, clockOf } from '../../../../../crdts/causality/clock.ts';
 import type { Actor } from '../../../../../crdts/causality/dot.ts';
-import type { Path } from '../../../../../crdts/encoding/path.ts';
+import { nameAt, type Path } from '../../../../../crdts/encoding/path.ts';
 import type { Entry } from '../../../../../crdts/records/record.ts';
 import { withChainContext } from '../../../../../crdts/types/counter.ts';
 import type { Core } from '../../../sync/core.ts';
@@ -28,6 +32,8 @@ import { type Change, isCounter } from '../validation/rule.ts';
 import { except } from './values.ts';
 
 const NOTHING = new Clock();
+/** The keys, and the intervals of dots, that one link may have held back. Further batches are postponed. */
+const HELD_MAX = 10_000;
 
 /** Whether the change removes something without the event that did so. That event may be another leaf's. */
 const removesWithoutEvent = (change: Change): boolean => change.added.length === 0 || lacksCause(change);
@@ -41,6 +47,10 @@ export class Declines {
   readonly #replaced = new Clock();
   /** Whether the leaf was told of a declined removal since its last `complete`. */
   #hasReportedRemoval = false;
+  /** The keys of the batches that are held back. */
+  readonly #heldKeys = new Set<string>();
+  /** Like `#replaced`, for those batches. */
+  readonly #replacedByHeld = new Clock();
 
   constructor(core: Core, link: Link) {
     this.#core = core;
@@ -84,6 +94,42 @@ export class Declines {
     return rest;
   }
 
+  /** Whether a refused batch is held back. Once one is, that lasts for the link, because later batches may depend on it. */
+  get isHolding(): boolean {
+    const { keeps, held, info } = this.#link;
+    return info?.keepsLost === true && (keeps !== null || !this.#core.engine.clock.contains(held));
+  }
+
+  /** Whether the batch must stay behind one that is held back. */
+  followsHeld({ changed }: ValidationResult): boolean {
+    return this.#heldKeys.size > 0 && this.isHolding && changed.some(({ path }) => this.#heldKeys.has(nameAt(path, 0)));
+  }
+
+  /** Holds back the new events of the records, and those in `range`. Returns false if the batch must be postponed instead. */
+  holdBack({ all, changed }: ValidationResult, range = NOTHING): boolean {
+    const { clock } = this.#core.engine;
+    const { keeps, held } = this.#link;
+    // The events that the leaf has named are here. It is about to name others, or to say that it keeps nothing.
+    if (clock.contains(held) && clock.contains(keeps ?? NOTHING)) return false;
+    if (Math.max(this.#heldKeys.size, held.intervalCount) >= HELD_MAX) return false;
+    const dots = clockOf(all.flatMap(({ record }) => record.entries.filter((entry) => this.#isNew(entry))));
+    dots.addAll(range.minus(clock));
+    for (const { path, before, after } of changed) {
+      this.#heldKeys.add(nameAt(path, 0));
+      this.#replacedByHeld.addAll(clockOf(except(before, after)));
+    }
+    this.holdEvents(dots);
+    return true;
+  }
+
+  /** Sends `held`, which must precede the acknowledgement like `declined`. */
+  holdEvents(dots: Clock): void {
+    const core = this.#core;
+    core.count('rules: held back');
+    this.#link.held.addAll(dots);
+    this.#link.send({ type: 'held', shard: core.engine.shard, dots: encodeClock(dots) }, core.batch());
+  }
+
   /**
    * Takes out of `dead` the values that a declined event has replaced on the leaf. `dead` are the dots that the leaf's
    * full round has seen and does not list as live. Call it before they are validated as deletes.
@@ -93,6 +139,7 @@ export class Declines {
    * 3. If Bob may delete titles, the rules would allow that removal. Ann's overwrite would have become a delete.
    */
   spareReplaced(dead: Clock): void {
+    if (this.isHolding) dead.removeAll(this.#replacedByHeld);
     if (!this.#link.awaitsAuthors || !dead.overlaps(this.#replaced)) return;
     dead.removeAll(this.#replaced);
     this.#reportRemovalOnce();
@@ -114,7 +161,8 @@ export class Declines {
    */
   settleRound(target: Clock): boolean {
     this.#hasReportedRemoval = false;
-    const mistaken = [...this.#declinedActors].filter((actor) => target.max(actor) > 0);
+    const completed = target.minus(this.#link.held);
+    const mistaken = [...this.#declinedActors].filter((actor) => completed.max(actor) > 0);
     for (const actor of mistaken) this.#declinedActors.delete(actor);
     return mistaken.length === 0;
   }

@@ -160,8 +160,10 @@ export class LinkGate implements Gate {
       const awaitedMembers = validator.missingEvents.takeAwaitedMembers();
       return [...possibleValidators, ...awaitedMembers];
     }
-    const own = validator.spareOthers(result, reason);
-    if (own === null) return [];
+    const range = new Clock();
+    range.add(batch.actor, batch.from, batch.to);
+    const own = validator.spareLost(result, reason, range);
+    if (own === null) return validator.missingEvents.takeAwaitedMembers();
     validator.carryOut(own);
     return null;
   }
@@ -194,11 +196,11 @@ export class LinkGate implements Gate {
     return isDecided && isSettled;
   }
 
-  validateRemovals(dead: Clock, isOwn: boolean): boolean {
+  validateRemovals(dead: Clock, isOwn: boolean, target: Clock): boolean {
     this.#preJoinStates.forgetStart();
     for (const rest = dead.clone(); this.#link.rights !== null && !this.hasRules && !rest.isEmpty; )
       this.#hasAlwaysValidated = this.#isAlwaysValidated(this.#parts.core.engine.walk(rest, 2_000));
-    return !this.hasRules || this.#held.validateRemovals(dead, isOwn);
+    return !this.hasRules || this.#held.validateRemovals(dead, isOwn, target);
   }
 
   acknowledge(number: number, isRefused: boolean): void {

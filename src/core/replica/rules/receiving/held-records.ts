@@ -195,13 +195,13 @@ export class HeldRecords {
     if (this.#held.length > 0) this.#release(KEEP_NONE);
   }
 
-  /** The leaf's own events that are neither applied nor held. */
+  /** The leaf's own events that are neither applied, held here, nor held back. */
   #outstandingEvents(): Clock {
     const own = new Clock();
     this.#link.peer.ahead.forEach((actor, from, to) => {
       if (this.#mayBeOwn(actor)) own.add(actor, from, to);
     });
-    return own.minus(this.#arrivedDots ?? NOTHING);
+    return own.minus(this.#arrivedDots ?? NOTHING).minus(this.#link.held);
   }
 
   /** Until the leaf's node record has arrived, its actors are unknown. */
@@ -400,7 +400,7 @@ export class HeldRecords {
     const result = resultOf(batch);
     if (result === null) return 'postponed';
     if (this.#scheduleResult(result) === 'postpone') return 'postponed';
-    const own = this.#validator.spareOthers(result);
+    const own = this.#validator.spareLost(result);
     if (own === null) return 'postponed';
     if (own.refusal !== null) {
       const hasContext = this.#addSkippedToContext(own.batch);
@@ -455,12 +455,13 @@ export class HeldRecords {
    * - An allowed delete is not applied here. ⚑ dead-last: the round may still fail, so it removes the dots itself.
    * - A refused delete is reverted. Without `isOwn`, other nodes made it, so the leaf gets no notice.
    * - While the leaf awaits authors, the delete may be theirs. It is then declined instead of refused, and its dots are
-   *   taken out of `dead` (../compensation/declines.ts).
+   *   taken out of `dead` (../compensation/declines.ts). With `isOwn`, the round's `target` may have that delete, and is held back.
    */
-  validateRemovals(dead: Clock, isOwn: boolean): boolean {
+  validateRemovals(dead: Clock, isOwn: boolean, target: Clock): boolean {
     const { engine } = this.#core;
     const { compensations, notes, runner } = this.#parts;
-    this.#validator.declines.spareReplaced(dead);
+    const { declines } = this.#validator;
+    declines.spareReplaced(dead);
     const paths = new Set<Path>();
     for (const rest = dead.clone(); !rest.isEmpty; )
       for (const { path } of engine.walk(rest, WALK_DOTS)) if (path[0] !== SYSTEM) paths.add(path);
@@ -487,7 +488,10 @@ export class HeldRecords {
       if (result === null) return false;
       if (this.#scheduleResult(result) === 'postpone') return false;
       if (result.refusal === null) compensations.preventRevivals(result.revivals);
-      else if (this.#link.awaitsAuthors) this.#validator.declines.declineRemovals(ofKey, dead);
+      else if (this.#link.awaitsAuthors) {
+        declines.declineRemovals(ofKey, dead);
+        if (isOwn && declines.isHolding && !this.#link.held.contains(target)) declines.holdEvents(target);
+      } else if (this.#validator.awaitsOperator()) return false;
       else this.#validator.carryOut({ ...result, refusal: { ...result.refusal, isForeign: !isOwn } });
     }
     return true;

@@ -1,7 +1,7 @@
 /**
  * Decides one batch of a leaf, however it has arrived (gate.ts).
  *
- *     admitToRules ─▶ computeResult ─▶ scheduleResult ─▶ spareOthers ─▶ carryOut: joined, or reverted
+ *     admitToRules ─▶ computeResult ─▶ scheduleResult ─▶ spareLost ─▶ carryOut: joined, or reverted
  *
  * The caller takes these steps in order. Each step but the last may postpone the batch.
  *
@@ -46,6 +46,9 @@ const UNREAD = 'The write rules have read too many records for this batch.';
 /** No leaf gets this reason: the batch's first refusal stands. */
 const NO_STEPS = 'The batch has no steps.';
 
+/** Carrying it out changes nothing. */
+const HELD_BACK: ValidationResult = { all: [], batch: [], changed: [], refusal: null, revivals: [] };
+
 /** A member removes at most so many revivals (features.ts) for one batch. It refuses a batch that has more. */
 const REVIVALS_MAX = 10_000;
 
@@ -69,6 +72,8 @@ export interface BatchValidatorParts extends MissingEventsParts {
   readonly digests: Digests;
   readonly features: Features;
   readonly receiveHooks: ReceiveHooks;
+  /** Call when the leaf has events that all members have lost. Returns true if its refusals must wait for the operator. */
+  readonly awaitsOperator: () => boolean;
 }
 
 export class BatchValidator {
@@ -185,11 +190,31 @@ export class BatchValidator {
   }
 
   /**
-   * Returns the validation result to carry out. A refused batch that may carry a lost compensating write is accepted if its net effect is
-   * allowed, and an undo if its steps are. If a refusal would undo writes of other leaves, this declines those, and validates
-   * the rest again. `reason` is as for `computeResult`. Returns null if the batch is postponed.
+   * Returns the validation result to carry out, which erases nothing that the cluster has lost (../compensation/declines.ts).
+   * Returns null if the batch is postponed. `reason` is as for `computeResult`, and `range` has the events of an uploaded batch.
    */
-  spareOthers(result: ValidationResult, reason?: string): ValidationResult | null {
+  spareLost(result: ValidationResult, reason?: string, range?: Clock): ValidationResult | null {
+    const { declines } = this;
+    const isBehindHeld = range !== undefined && declines.followsHeld(result);
+    const own = isBehindHeld ? result : this.#spareOthers(result, reason);
+    if (own === null || own.changed.length === 0 || (own.refusal === null && !isBehindHeld)) return own;
+    if (declines.isHolding) return declines.holdBack(own, range) ? HELD_BACK : null;
+    return this.awaitsOperator() ? null : own;
+  }
+
+  /** Whether a refusal is postponed until the operator decides. It is for a leaf that cannot have a batch held back. */
+  awaitsOperator(): boolean {
+    if (!this.missingEvents.areLost || !this.#parts.awaitsOperator()) return false;
+    this.missingEvents.awaitOperator();
+    return true;
+  }
+
+  /**
+   * A refused batch that may carry a lost compensating write is accepted if its net effect is
+   * allowed, and an undo if its steps are. If a refusal would undo writes of other leaves, this declines those, and validates
+   * the rest again. Returns null if the batch is postponed.
+   */
+  #spareOthers(result: ValidationResult, reason: string | undefined): ValidationResult | null {
     if (reason === undefined && this.#mayCarryLostCompensation(result)) {
       const net = this.computeResult(result.all, undefined, 'net effect');
       if (net === null || net.refusal === null) return net;
@@ -225,7 +250,7 @@ export class BatchValidator {
    * asked about this net effect. Nothing tells a compensating value from a member's ordinary write, so such a write counts too.
    */
   #mayCarryLostCompensation({ changed, refusal }: ValidationResult): boolean {
-    if (refusal === null || !this.missingEvents.areLost) return false;
+    if (refusal === null || !this.missingEvents.areLost || this.declines.isHolding) return false;
     const { identity } = this.#core;
     const { info, awaitsAuthors } = this.#link;
     const isOwnOrOfMember = ({ actor }: Dot): boolean => {

@@ -46,6 +46,11 @@ export class Inquiries {
     );
   }
 
+  /** Whether every other member has answered that it lacks all of `events`. Asks them, so call it again if it is false. */
+  areLost(events: Clock, inquiry: number): boolean {
+    return this.possibleHolders(events, inquiry).length === 0 && this.#core.holders.copies() !== null;
+  }
+
   #hasAnswered(link: Link, inquiry: number): boolean {
     const { asked = 0, answered = 0 } = this.#states.get(link) ?? {};
     if (answered >= inquiry) return true;

@@ -126,6 +126,11 @@ export class MissingEvents {
     return this.#wait?.state === 'answered' && !this.#parts.core.engine.clock.contains(this.#wait.awaited);
   }
 
+  /** Names this member as awaited, so that the leaf defers what it forwards instead of retrying at once (sender.ts). */
+  awaitOperator(): void {
+    this.#awaitedMembers = [this.#parts.core.identity.node];
+  }
+
   /** Returns the members that `advance` last waited for, and forgets them. */
   takeAwaitedMembers(): string[] {
     return this.#awaitedMembers.splice(0);

@@ -3,9 +3,9 @@ import { describe, expect, test } from 'vitest';
 import { MemoryStore } from '../../../../../crdts/ordered/memory.ts';
 import type { OrderedStore } from '../../../../../crdts/ordered/store.ts';
 import type { Grant } from '../../../../../src/core/cluster/grants.ts';
+import { setWindow } from '../../../../../src/core/cluster/recovery-window.ts';
 import { roleInNodeWith } from '../../../../../src/core/replica/roles.ts';
 import type { ReadingRule } from '../../../../../src/core/replica/rules/validation/rule.ts';
-import { AUTHOR_WAIT_MS } from '../../../../../src/core/sync/author-wait.ts';
 import { Random } from '../../../../../src/testing/kit/random.ts';
 import { runs, SEED } from '../../../../support/effort.ts';
 import { type WireNode, World } from '../../../../support/replicas/wire.ts';
@@ -51,6 +51,7 @@ class Team {
   /** The prefixes that the tokens may write. A leaf learns of a change when it restarts. */
   writable = [''];
   #backups: MemoryStore[] = [];
+  readonly #dialled = new Map<User, readonly WireNode[]>();
 
   constructor(memberCount = 1) {
     this.#startMembers(Array.from({ length: memberCount }, () => new MemoryStore()));
@@ -75,7 +76,8 @@ class Team {
 
   connect(user: User, ms = SETTLE_MS, members = this.members): void {
     for (const member of members) this.world.connect(this.leaves[user], member, this.#grantOf(user));
-    this.world.run(ms);
+    this.#dialled.set(user, members);
+    this.run(ms);
   }
 
   /** With 10 s, the leaves have dropped the tombstones of a delete. */
@@ -97,6 +99,7 @@ class Team {
   }
 
   restore(): void {
+    this.#dialled.clear();
     for (const member of this.members) {
       for (const link of [...member.links.keys()]) this.world.cut(link);
       this.world.nodes.splice(this.world.nodes.indexOf(member), 1);
@@ -104,13 +107,26 @@ class Team {
     this.#startMembers(this.#backups.map(copyOf));
   }
 
-  passAuthorWait(): void {
-    this.world.beginMs += AUTHOR_WAIT_MS;
-    this.world.run(SETTLE_MS);
+  /** The operator gives up what the members lack. */
+  decline(): void {
+    const now = this.world.now();
+    const window = { id: '1'.repeat(16), openedAtMs: now.wallMs, closesAtMs: now.wallMs, isClosed: true, users: null };
+    this.member.replica.admin.writeSystem(setWindow({ ...window, outcome: 'declined' }), now);
+    this.run(SETTLE_MS);
+  }
+
+  /** Lets time pass. The leaves that have connected since the restore redial when their links close. */
+  run(ms: number): void {
+    for (let left = ms; left > 0; left -= 5_000) {
+      for (const [user, members] of this.#dialled)
+        if (this.leaves[user].links.size === 0)
+          for (const member of members) this.world.connect(this.leaves[user], member, this.#grantOf(user));
+      this.world.run(Math.min(left, 5_000));
+    }
   }
 
   isWaiting(user: User): boolean {
-    return this.leaves[user].replica.authorWait?.untilMs !== null;
+    return this.leaves[user].replica.authorWait?.isOn === true;
   }
 
   syncOf(user: User): string {
@@ -190,20 +206,20 @@ describe.each([
       expect(team.member.count('rules: refused')).toBe(0);
     });
 
-    test('is given up if Ann does not return, also after a restart', () => {
+    test('is kept until the operator declines it if Ann does not return, also after a restart', () => {
       const team = restored();
       team.restart('bob');
       team.connect('bob');
       team.act('bob', (data) => data.register('bob/a').set('later'));
       expect(contentsOf(team.member)).toEqual({ ...withoutAnn, 'bob/a': 'later' });
       expect(contentsOf(team.leaves.bob)).toEqual({ ...whole, 'bob/a': 'later' });
-      team.passAuthorWait();
+      team.decline();
       team.expectEverywhere({ ...withoutAnn, 'bob/a': 'later' }, ['bob']);
     });
   });
 });
 
-test("a leaf's own invalid write is refused while it waits, and does not take another's lost write with it", () => {
+test("a leaf's own invalid write is refused in the end, and does not take another's lost write with it", () => {
   const team = new Team();
   team.act('ann', (data) => data.counter('ann/a#').add(10));
   team.backUp();
@@ -229,7 +245,7 @@ test('a declined overwrite does not become a delete of a leaf that may delete', 
   team.restart('bob');
   team.connect('bob');
   expect([team.member, team.leaves.bob].map(signaturesOn)).toEqual([['cat'], ['ann']]);
-  team.passAuthorWait();
+  team.decline();
   expect([team.member, team.leaves.bob].map(signaturesOn)).toEqual([['cat'], ['cat']]);
 });
 
@@ -281,7 +297,7 @@ test('the wait ends although the leaf has lost the right to one of its own write
   };
   redial();
   expect([contentsOf(team.leaves.bob), team.isWaiting('bob')]).toEqual([{ 'ann/a': 'new' }, true]);
-  team.passAuthorWait();
+  team.decline();
   redial();
   team.expectEverywhere({}, ['bob']);
 });
@@ -293,21 +309,11 @@ test('a value whose lost delete was given up can be deleted again', () => {
   team.act('ann', (data) => data.register('ann/a').delete());
   team.restore();
   team.connect('bob');
-  team.passAuthorWait();
+  team.decline();
   team.connect('ann');
   team.expectEverywhere({ 'ann/a': 'old' }, ['ann', 'bob']);
   team.act('ann', (data) => data.register('ann/a').delete());
   team.expectEverywhere({}, ['ann', 'bob']);
-});
-
-test('nobody waits for a write of the lost member', () => {
-  const team = new Team();
-  team.backUp();
-  team.member.data.register('ann/a').set('by the server');
-  team.world.run(10_000);
-  team.restore();
-  team.connect('bob');
-  team.expectEverywhere({}, ['bob']);
 });
 
 describe.each([1, 3])('random writes, and any order of reconnecting to a cluster of %i', (memberCount) => {
@@ -357,7 +363,7 @@ describe.each([1, 3])('random writes, and any order of reconnecting to a cluster
     const present = order.slice(1);
     for (const user of present) team.connect(user, random.pick([0, 8_000, SETTLE_MS]), someMembers(team, random));
     team.world.run(SETTLE_MS);
-    team.passAuthorWait();
+    team.decline();
     team.expectEverywhere(contentsOf(team.member), present);
   });
 });
@@ -380,16 +386,12 @@ describe.each<[string, (data: WireNode['data']) => unknown]>([
     team.expectEverywhere({ 'ann/a#': before + 7 });
     team.restore();
     for (const user of order.split(' ') as User[]) team.connect(user);
-    team.world.run(SETTLE_MS);
+    team.decline();
     team.expectEverywhere({ 'ann/a#': before + 7 });
   });
 });
 
-test.each([
-  [100, { 'ann/a#': 91 }],
-  // The refusal reverts the member's addition too (F67).
-  [5, {}],
-])("a member's lost addition of %i and a forbidden subtraction are validated by their sum", (amount, contents) => {
+test.each([100, 5])("a member's lost addition of %i is not reverted with a forbidden subtraction", (amount) => {
   const team = new Team();
   team.backUp();
   team.member.data.counter('ann/a#').add(amount);
@@ -397,7 +399,7 @@ test.each([
   team.restore();
   team.act('bob', (data) => data.counter('ann/a#').add(-9));
   for (const user of ['bob', 'ann', 'cat'] as const) team.connect(user);
-  team.expectEverywhere(contents);
+  team.expectEverywhere({ 'ann/a#': amount });
 });
 
 describe.each([1, 3])('a cluster of %i has lost 40 compensating writes', (memberCount) => {
@@ -413,6 +415,7 @@ describe.each([1, 3])('a cluster of %i has lost 40 compensating writes', (member
     team.act('bob', (data) => keys.map((key) => data.counter(`${key}#`).add(7)));
     team.act('bob', (data) => keys.map((key) => refused(data, key)));
     team.restore();
+    team.decline();
     team.connect('bob', 20_000);
     expect(team.syncOf('bob')).toBe('in sync');
     for (const { data } of [...team.members, team.leaves.bob])

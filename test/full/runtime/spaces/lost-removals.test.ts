@@ -1,0 +1,122 @@
+/** A restore does not give back a right that was taken away after the backup, once a device has returned its note of that. */
+import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import { Client } from '../../../../src/api/client/index.ts';
+import { type Authorization, generateKey, issueToken, restoreCluster } from '../../../../src/index.ts';
+import { noteCipherOf } from '../../../../src/runtime/keys/note-cipher.ts';
+import { Keyring } from '../../../../src/runtime/keys/keyring.ts';
+import { eventually } from '../../../support/eventually.ts';
+import { openMember } from '../../../support/features/spaces.ts';
+import { freePort } from '../../../support/network/ports.ts';
+import { run } from '../../../support/processes/cli-process.ts';
+import { afterEachTidy, codeOf, openStore, QUICK, temporaryDir } from '../../../support/stores.ts';
+
+afterEachTidy();
+
+const key = generateKey();
+const IN_BACKUP: Record<string, Authorization> = { 'bob team': 'write', 'cat team': 'write' };
+
+/** An app whose table of rights goes back to the backup with the data. Ann's device has no right to any of it. */
+async function startApp() {
+  const [dir, port] = [temporaryDir(), await freePort()];
+  const url = `http://127.0.0.1:${port}`;
+  const authorize = ({ user, space }): Authorization => app.rights[`${user} ${space}`];
+  const options = { key, authorize, listen: { port, console: false }, limits: { slotCount: 1024 } };
+  const device = () =>
+    openStore({
+      role: 'leaf',
+      dir: join(dir, 'ann'),
+      join: [url],
+      token: issueToken(key, { user: 'ann' }),
+      pace: QUICK,
+    });
+  const app = {
+    url,
+    rights: { ...IN_BACKUP },
+    member: await openMember(options),
+    /** Resolves to the plan, or to the code of the error. */
+    read: (user: string, token = issueToken(key, { user })) =>
+      new Client(url, { token }).space('team').register('plan').get().catch(codeOf),
+    /** Ann's device connects before and after. */
+    async restore() {
+      {
+        await using ann = await device();
+        await ann.synced();
+      }
+      await app.member.close();
+      await restoreCluster({ dir: join(dir, 'restored'), from: [join(dir, 'all.backup')], key });
+      app.rights = { ...IN_BACKUP };
+      app.member = await openMember({ ...options, dir: join(dir, 'restored') });
+      await (await device()).synced();
+    },
+  };
+  await app.member.spaces.enable({ copies: 1 });
+  await (await app.member.space('team')).register('plan').set('secret');
+  await writeFile(join(dir, 'all.backup'), app.member.backup());
+  return app;
+}
+
+test.each([{ user: 'bob' }, { user: 'bob', space: 'team' }, { space: 'team' }])(
+  'a user who was removed with reauthorize(%j) is suspended until the next call for them',
+  async (call) => {
+    const app = await startApp();
+    await using bob = await openStore({
+      role: 'leaf',
+      storage: 'memory',
+      join: [app.url],
+      token: issueToken(key, { user: 'bob' }),
+    });
+    // A call that names no user is noted only for the users whose answers it changes.
+    if (call.user === undefined) await (await bob.space('team')).synced();
+    app.rights['bob team'] = null;
+    await app.member.spaces.reauthorize(call);
+    await bob.close();
+    await app.restore();
+
+    expect([await app.read('bob'), await app.read('cat')]).toEqual(['AuthorizeFailed', 'secret']);
+    expect(app.member.status().suspended).toMatchObject([{ user: 'bob', space: call.space ?? '' }]);
+    await app.member.spaces.reauthorize({ user: 'bob' });
+    expect([await app.read('bob'), app.member.status().suspended]).toEqual(['secret', undefined]);
+  },
+);
+
+test('a user who has joined another team after the backup goes on working in the old one', async () => {
+  const app = await startApp();
+  app.rights['cat new'] = 'write';
+  await app.member.spaces.reauthorize({ user: 'cat' });
+  expect(await app.read('cat')).toBe('secret');
+  await app.restore();
+  expect(await app.read('cat')).toBe('secret');
+});
+
+test('a lowered right is suspended, and the command lists it', async () => {
+  const app = await startApp();
+  app.rights['cat team'] = 'read';
+  await app.member.spaces.reauthorize({ user: 'cat', space: 'team' });
+  expect(await app.read('cat')).toBe('secret');
+  await app.restore();
+  expect(await app.read('cat')).toBe('AuthorizeFailed');
+  const { token } = await app.member.createToken({ name: 'operator', mode: 'admin' });
+  const { stdout } = await run(['recovery', 'status', '--url', app.url], { env: { HEARSAY_TOKEN: token } });
+  expect(stdout).toMatch(/1 user are suspended[^]*cat +team/);
+});
+
+test('a revocation takes effect again', async () => {
+  const app = await startApp();
+  const token = issueToken(key, { user: 'bob' });
+  await app.member.revokeUser('bob');
+  await app.restore();
+  await eventually(async () => expect(await app.read('bob', token)).toBe('TokenRevoked'));
+  expect(await app.read('bob')).toBe('secret');
+});
+
+test('a device can neither read nor change a note, nor use one of another cluster', () => {
+  const logger = { debug() {}, info() {}, warn() {}, error() {} };
+  const [ours, theirs] = [key, generateKey()].map((each) => noteCipherOf(new Keyring(each, logger)));
+  const sealed = Buffer.from(ours.seal(Buffer.from('bob was removed')));
+  expect([sealed.includes('bob'), Buffer.from(ours.open(sealed) ?? []).toString()]).toEqual([false, 'bob was removed']);
+  const changed = Array.from(sealed, (_, at) => sealed.map((byte, each) => (each === at ? byte ^ 1 : byte)));
+  const cut = Array.from(sealed, (_, at) => sealed.subarray(0, at));
+  expect([theirs.open(sealed), ...[...changed, ...cut].map((each) => ours.open(each))].filter(Boolean)).toEqual([]);
+});
