@@ -6,10 +6,16 @@ import type * as twins from '../../support/test-app/twin-settings.ts';
 
 const timeout = 600_000;
 const WITHOUT_WINDOW = {
-  patches: [['testing/app/twins/members', '{ copies, recovery: {} }', '{ copies }']] satisfies Patch[],
+  patches: [['testing/app/twins/members', '{ copies, recovery }', '{ copies }']] satisfies Patch[],
+};
+const KEEPS_NOTHING = {
+  patches: [
+    ['core/sync/author-wait', 'const lost = peer.behind.minus(this.#givenUp.dots);', 'const lost = new Clock();'],
+  ] satisfies Patch[],
 };
 const load = await bundleMutants<typeof twins, typeof WITHOUT_WINDOW>('test/support/test-app/twin-settings.ts', [
   WITHOUT_WINDOW,
+  KEEPS_NOTHING,
 ]);
 
 // The previous version warns about each card whose state it does not know.
@@ -27,6 +33,13 @@ test("without the window, law 15 fails for a member's row, and prints the story"
   await expect(load(WITHOUT_WINDOW).TWIN_SETTINGS.tasks(story)).rejects.toMatchObject({
     facts: { violation: 'Law15', seed: 1, replay: [6] },
     message: expect.stringMatching(/notes\/\d+\.text[^]*takes a backup[^]*a script: batch[^]*the cluster is restored/),
+  });
+});
+
+test("[history-kept] law 15 fails if devices revert a member's row before the window opens", { timeout }, async () => {
+  await expect(load(KEEPS_NOTHING).TWIN_SETTINGS.tasks({ seed: 1, runs: 1, replay: [6] })).rejects.toMatchObject({
+    facts: { violation: 'Law15' },
+    message: expect.stringContaining('the cluster is restored without a recovery window'),
   });
 });
 

@@ -95,6 +95,13 @@ export class Leaf {
     return this.isSent ? undefined : `the device of ${this.user} has unsent writes`;
   }
 
+  /** Whether a member holds back some of its data, so that it may stay behind until the operator decides. */
+  get keepsLost(): boolean {
+    return this.views.some(
+      ({ process, data }) => process.run(() => data.status()).leaf?.keepsLostUntilMs !== undefined,
+    );
+  }
+
   // ---------------------------------------------------------------- the app's life
 
   /** Starts the app, with all named spaces closed. The device stays online or offline. */

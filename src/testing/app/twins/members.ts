@@ -13,6 +13,7 @@ import { replacePositions } from '../../../api/writes/positions.ts';
 import type { Space } from '../../../api/store/space/space-api.ts';
 import type { Store } from '../../../api/store/store.ts';
 import { takeOver } from '../../../api/store/take-over.ts';
+import type { RecoveryOptions } from '../../../api/types/recovery.ts';
 import { collection } from '../../../app/collections/collection.ts';
 import type { Authorize } from '../../../runtime/spaces/rights/authorize.ts';
 import { Random } from '../../kit/random.ts';
@@ -26,7 +27,8 @@ import { restoredDisk } from './restored-disk.ts';
 import { addressOf, type Stage } from './stage.ts';
 import { spacesOf } from './story.ts';
 
-export type Way = 'restart' | 'restore';
+/** After a `plain restore`, the recovery window opens only once all devices have synced without it. */
+export type Way = 'restart' | 'restore' | 'plain restore';
 
 /** The end of a run waits for the purge of a trash whose retention is at most this. */
 const RETENTION_MS_MAX = 60_000;
@@ -189,7 +191,12 @@ export class Members {
   /** Call after the loss of all members. */
   comeBack(way: Way): Promise<void> {
     this.#isRetentionHeld = way === 'restart';
-    return way === 'restart' ? this.restart() : this.#restore();
+    return way === 'restart' ? this.restart() : this.#restore(way === 'restore' ? {} : undefined);
+  }
+
+  async openWindow(): Promise<void> {
+    const { line, store } = this.first;
+    await line.process.run(() => store.recovery.open());
   }
 
   /**
@@ -217,14 +224,14 @@ export class Members {
   }
 
   /** Does what `restoreCluster` does, and then starts the new cluster at the old addresses. */
-  async #restore(): Promise<void> {
+  async #restore(recovery: RecoveryOptions | undefined): Promise<void> {
     const { key } = this.#stage;
     const { process, environment } = this.#stage.connect();
     const copies = this.#hasSpaces ? 'all' : undefined;
     const disk = await restoredDisk((await this.#backup) ?? [], process);
     await process.run(async () => {
       const store = await openIn(environment, { key, alone: true, storage: disk.open(process) });
-      await takeOver(store, { copies, recovery: {} });
+      await takeOver(store, { copies, recovery });
       await store.close();
     });
     this.all.length = 0;

@@ -1,6 +1,6 @@
 /**
  * One of the two runs of a story. They are the same until the members come back. From then on, no timing may decide the
- * result, so a device with unsent writes returns while all else is at rest. Only the restored run has crashes.
+ * result, so a device with unsent writes returns while all else is at rest. Only the restored runs have crashes.
  *
  * twins.ts compares the two runs, and story.ts has the phases of a story. A run is *at rest* when the devices that are
  * online are in sync, and the members have stopped changing.
@@ -30,7 +30,7 @@ export interface Outcome {
 const SETTLE_MS = 90_000;
 const POLL_MS = 500;
 /** How long nothing may change. A device starts some work a few seconds after it has synced. */
-const QUIET_MS = { serving: 1_000, returning: 4_000 };
+const QUIET_MS = { serving: 1_000, returning: 4_000, keeping: 20_000 };
 /** Actions that wait for a member give up in this time. */
 const OUTAGE_MS = 12_000;
 /** How long a crashed process stays down. */
@@ -47,6 +47,8 @@ export class Run {
   readonly #doubtful = new Set<Leaf>();
   /** No device has returned since the last wait for rest. */
   #isAtRest = true;
+  /** The cluster is restored, and the recovery window has yet to open. */
+  #isUndecided = false;
 
   constructor(stage: Stage, way: Way) {
     this.#stage = stage;
@@ -89,7 +91,9 @@ export class Run {
     await take('mistake');
     // No step has this seed, so the new members get new ids.
     stage.step.seed = 2 ** 33;
-    stage.note(this.#way === 'restore' ? 'the cluster is restored' : 'the members restart');
+    this.#isUndecided = this.#way === 'plain restore';
+    if (this.#way === 'restart') stage.note('the members restart');
+    else stage.note(`the cluster is restored${this.#isUndecided ? ' without a recovery window' : ''}`);
     await stage.limited(`The ${this.#way}`, () => this.#members.comeBack(this.#way));
     await take('return');
     stage.step.label = 'end';
@@ -100,6 +104,7 @@ export class Run {
     for (const leaf of this.#leaves) if (!leaf.line.isUp) await this.#return(leaf);
     for (const { line } of this.#leaves) line.speed = FAST;
     if (!this.#isAtRest) await this.#settle('returning');
+    if (this.#isUndecided) await this.#openWindow();
     this.#checkNoneAwaited();
     // A device must have returned its closed spaces by itself.
     await this.#members.resume();
@@ -112,6 +117,19 @@ export class Run {
     await this.#settle('serving');
     this.#checkConverged();
     return ending;
+  }
+
+  /** ⚑ history-kept: if a device has erased anything so far, the run ends differently. */
+  async #openWindow(): Promise<void> {
+    for (const leaf of this.#leaves) if (leaf.keepsLost) this.#stage.note(null, 'devices that kept lost data');
+    for (const { line } of this.#leaves) line.cut(false);
+    this.#stage.note('the recovery window opens');
+    await this.#members.openWindow();
+    this.#isUndecided = false;
+    await this.#settle('returning');
+    const unsentLast = this.#leaves.toSorted((a, b) => Number(b.isSent) - Number(a.isSent));
+    for (const leaf of unsentLast) await this.#return(leaf);
+    await this.#settle('returning');
   }
 
   async #begin(): Promise<void> {
@@ -201,8 +219,8 @@ export class Run {
     ];
     stage.note(`${user} returns${details.map((each) => (each ? `, with ${each}` : '')).join('')}`);
     if (!isSent) stage.note(null, 'returns with unsent writes');
-    if (!isSent && !this.#isAllBack) this.#doubtful.add(leaf);
-    if (step !== undefined && step.crash !== 'nothing' && this.#way === 'restore') await this.#crash(leaf, step);
+    if (!isSent && (this.#isUndecided || !this.#isAllBack)) this.#doubtful.add(leaf);
+    if (step !== undefined && step.crash !== 'nothing' && this.#way !== 'restart') await this.#crash(leaf, step);
     if (!isSent) await this.#settle('returning');
   }
 
@@ -240,16 +258,17 @@ export class Run {
   }
 
   /** Waits until the devices that are online are in sync, and the members have stopped changing. */
-  async #settle(phase: keyof typeof QUIET_MS): Promise<void> {
+  async #settle(phase: 'serving' | 'returning'): Promise<void> {
     const { scheduler } = this.#stage;
     const online = this.#leaves.filter(({ line }) => line.isUp);
     const copies = this.#members.all.flatMap((member) => [...member.copies.values()]);
     let [facts, sinceMs] = [new Map() as Facts, scheduler.nowMs];
     const isAtRest = (): boolean => {
       const now = new Map(copies.flatMap((data, i) => [...recordsOf(data, [''], ` ${i}`)]));
-      if (online.some(({ lag }) => lag !== undefined) || differing(facts, now).length > 0) sinceMs = scheduler.nowMs;
+      const isLagging = (leaf: Leaf): boolean => leaf.lag !== undefined && !(this.#isUndecided && leaf.keepsLost);
+      if (online.some(isLagging) || differing(facts, now).length > 0) sinceMs = scheduler.nowMs;
       facts = now;
-      return scheduler.nowMs - sinceMs >= QUIET_MS[phase];
+      return scheduler.nowMs - sinceMs >= QUIET_MS[this.#isUndecided ? 'keeping' : phase];
     };
     await this.#stage.until(isAtRest, SETTLE_MS, POLL_MS);
     this.#isAtRest = true;

@@ -4,6 +4,9 @@
  * It needs no oracle. A story (story.ts) is played twice. Once the members restart from their disks, and once they are
  * restored from an earlier backup. The two ends must be equal (facts.ts).
  *
+ * Every other story is played a third time, with a restore that opens no recovery window. The devices sync, and then the window
+ * opens. That run must end in the same way, so no device may have erased anything meanwhile.
+ *
  * Law 16 compares two restarts in the same way. In the second, users also delete rows and undo that (mistake.ts).
  *
  * Known limit of law 15: a device may return before the others have brought back what its unsent writes are validated on. If those writes
@@ -25,11 +28,13 @@ export { mistakeStoryOf, twinStoryOf } from './story.ts';
 
 export class Twins {
   readonly #newStage: () => Stage;
+  readonly #ways: readonly Way[];
   /** That of the latest run. */
   #stage: Stage;
 
   constructor(app: App, seed: number, page: PageCode | undefined) {
     this.#newStage = () => new Stage(app, seed, page);
+    this.#ways = seed % 2 === 0 ? ['restore'] : ['restore', 'plain restore'];
     this.#stage = this.#newStage();
   }
 
@@ -52,7 +57,10 @@ export class Twins {
 
   async #compareRestore(story: readonly TwinStep[]): Promise<void> {
     const restarted = await this.#play('restart', story);
-    const restored = await this.#play('restore', story);
+    for (const way of this.#ways) this.#compareEnds(restarted, await this.#play(way, story));
+  }
+
+  #compareEnds(restarted: Outcome, restored: Outcome): void {
     checkRepeated(restarted, restored);
     const isDoubtful = (name: string): boolean => restarted.doubtful.has(name) || restored.doubtful.has(name);
     if (differing(restored.end, restarted.end).some(isDoubtful)) return this.#stage.note(null, excuseOf('F138'));
