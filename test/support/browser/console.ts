@@ -28,8 +28,8 @@ export const urlOf = ({ port }: Store): string => `http://127.0.0.1:${port}`;
 export interface VisitOptions extends BrowserContextOptions {
   /** Such as `#/data?prefix=a`. */
   readonly hash?: string;
-  /** Signs in with this token. Default: the owner's, if a store with a key is given. Null sends none. */
-  readonly token?: string | null;
+  /** Signs in with this token. Default: the owner's, at the console of a node that has a key and no proxy before it. */
+  readonly token?: string;
   /** Console errors that the test expects, such as `/Failed to load resource/` for a request that is refused. */
   readonly expected?: RegExp;
 }
@@ -69,8 +69,8 @@ export function consoleBrowser(): ConsoleBrowser {
       context.on('console', (message) => message.type() === 'error' && report(message.text()));
       const page = await context.newPage();
       const url = typeof target === 'string' ? target : `${urlOf(target)}/ui/`;
-      const isOwner = given === undefined && typeof target !== 'string';
-      const token = isOwner ? await ownerTokenAt(url) : (given ?? undefined);
+      const isOwner = url.endsWith('/ui/') && !hash.startsWith('#token=');
+      const token = given ?? (isOwner ? await ownerTokenAt(url) : undefined);
       await page.goto(url + (token === undefined ? hash : `#token=${token}`));
       if (token !== undefined && hash !== '') await page.evaluate((to) => location.replace(to), hash);
       return page;

@@ -4,7 +4,7 @@
  */
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -67,7 +67,7 @@ export class Machine {
   }).listen(0, '127.0.0.1');
   readonly listening = once(this.relay, 'listening');
   /** From the node's last start. The pid is that inside the LAN's namespace. */
-  started = { pid: 0, node: '', urls: [] as string[] };
+  started = { pid: 0, node: '', urls: [] as string[], dir: '', keyFile: null as string | null };
   readonly #house: House;
   #ended: Promise<unknown> = Promise.resolve();
 
@@ -86,8 +86,14 @@ export class Machine {
     return `http://127.0.0.1:${(this.relay.address() as AddressInfo).port}`;
   }
 
+  /** The owner's token since the node's last start. Undefined if it has no key. */
+  get token(): string | undefined {
+    const { dir, keyFile } = this.started;
+    return keyFile === null ? undefined : readFileSync(join(dir, 'owner.token'), 'utf8').trim();
+  }
+
   get client(): Client {
-    return new Client(this.url);
+    return new Client(this.url, { token: this.token });
   }
 
   #commandOf(words: readonly string[]): [string, ...string[]] {

@@ -1,6 +1,8 @@
 /** The `hearsay` command on a machine of an isolated LAN (lan.ts), with TLS. `Lan.stop` ends its processes. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import type { Finding } from '../../../src/api/diagnosis/diagnosis.ts';
@@ -78,7 +80,9 @@ export class LanMember {
 
   /** Returns the JSON at a path of the API. It is cheaper than a command, so use it for polling. */
   async get<Result>(path: string): Promise<Result> {
-    const curl = ['curl', '-sS', '--noproxy', '*', '--cacert', this.#options.certificates.authority];
+    const { dir, certificates } = this.#options;
+    const token = readFileSync(join(dir, 'owner.token'), 'utf8').trim();
+    const curl = ['curl', '-sS', '--noproxy', '*', '--cacert', certificates.authority, '--oauth2-bearer', token];
     return JSON.parse(await this.#lan.run(this.name, [...curl, `https://localhost:7717${path}`])) as Result;
   }
 

@@ -15,6 +15,7 @@ import { Client } from '../../../../src/api/client/index.ts';
 import { defineCollection, pushSchema } from '../../../../src/app/collections/index.ts';
 import { filesOf } from '../../../../src/app/files/index.ts';
 import { nextSeed } from '../../../support/seeds.ts';
+import { ownerHeaders } from '../../../support/api/owner.ts';
 
 /** Of each operation. */
 const RUNS = 40;
@@ -23,6 +24,7 @@ const STREAM_BYTES = 2_000;
 
 let dir: string;
 let store: Store;
+let owner: Record<string, string>;
 let components: Components;
 let contract: Contract;
 const agent = new Agent({ keepAlive: true, maxSockets: 4 });
@@ -40,6 +42,7 @@ beforeAll(async () => {
     backups: { dir: join(dir, 'backups') },
     logger,
   });
+  owner = await ownerHeaders(store.address ?? '');
   await store.agreement.init();
   await store.spaces.enable();
   await store.agreed('a').set(1);
@@ -267,7 +270,14 @@ function send({ method, path, query, headers, body }: Sent): Promise<Taken> {
     const { hostname, port } = new URL(store.address ?? '');
     const content =
       body === undefined ? {} : { 'content-type': 'application/json', 'content-length': Buffer.byteLength(body) };
-    const sent = httpRequest({ hostname, port, method, path: url, agent, headers: { ...content, ...headers } });
+    const sent = httpRequest({
+      hostname,
+      port,
+      method,
+      path: url,
+      agent,
+      headers: { ...owner, ...content, ...headers },
+    });
     sent.once('error', reject);
     sent.once('response', (response) => {
       const { statusCode: status = 0, headers: got } = response;

@@ -44,14 +44,18 @@ import {
 } from '../../../../src/index.ts';
 import { type Proxy, startProxy } from '../../../support/network/proxy.ts';
 import { findTool } from '../../../support/tools.ts';
+import { ownerTokenAt } from '../../../support/api/owner.ts';
 
 const repository = fileURLToPath(new URL('../../../..', import.meta.url));
 
 let store: Store;
 let client: Client;
+/** For clients that do not use this process's `fetch`. */
+let ownerToken: string | undefined;
 beforeAll(async () => {
   store = await open({ storage: 'memory', name: 'ann', key: generateKey(), listen: { port: 0 }, alone: true });
   client = new Client(store.address ?? '');
+  ownerToken = await ownerTokenAt(store.address ?? '');
 });
 afterAll(() => store.close());
 beforeEach(async () => {
@@ -784,7 +788,7 @@ describe('requests', () => {
 
 describe.each(['events', 'websocket'] as const)('watching over %s', (transport) => {
   // Node has one of its own from version 22 on.
-  const connect = (url: string): Client => new Client(url, { WebSocket });
+  const connect = (url: string): Client => new Client(url, { WebSocket, token: ownerToken });
   const watchAt = (url: string, options: WatchOptions): AsyncGenerator<WatchItem, void> =>
     connect(url).watch('w:', { transport, ...options });
 
@@ -1058,7 +1062,7 @@ describe('without Node', () => {
     writeFileSync(
       main,
       `import { Client } from './client.mjs';
-       const client = new Client(${JSON.stringify(store.address)});
+       const client = new Client(${JSON.stringify(store.address)}, { token: '${ownerToken}' });
        await client.register('x').set(12n);
        const told = [String(await client.register('x').get())];
        for (const transport of ['events', 'websocket']) {

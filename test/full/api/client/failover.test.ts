@@ -19,11 +19,12 @@ const openNode = (): Promise<Store> => openStore({ storage: 'memory', listen: { 
 const openStrangers = (): Promise<[Store, Store]> => Promise.all([openNode(), openNode()]);
 
 /** Two members, and a cable to the first that a test can pull. */
-async function openMembers(): Promise<{ first: Store; second: Store; cable: Proxy; client: Client }> {
+async function openMembers(): Promise<{ first: Store; second: Store; cable: Proxy; client: Client; token: string }> {
   const [first, second] = (await openCluster(2, { key: generateKey(), each: (i) => ({ alone: i === 0 }) })) as [
     Store,
     Store,
   ];
+  const token = await first.createToken({ name: 'test', mode: 'admin' });
   const cable = await cableTo(first);
   const stopping = new AbortController();
   later(() => stopping.abort());
@@ -31,7 +32,8 @@ async function openMembers(): Promise<{ first: Store; second: Store; cable: Prox
     first,
     second,
     cable,
-    client: new Client([cable.url, urlOf(second)], { WebSocket, signal: stopping.signal }),
+    token,
+    client: new Client([cable.url, urlOf(second)], { token, WebSocket, signal: stopping.signal }),
   };
 }
 
@@ -121,12 +123,12 @@ describe('reads and writes', () => {
     });
 
     test('give up a node that freezes', async () => {
-      const { first, second, cable } = await openMembers();
+      const { first, second, cable, token } = await openMembers();
       const freezing: Fetch = (url, init) => {
         if (init.method === 'POST') cable.freeze();
         return fetch(url, init);
       };
-      const client = new Client([cable.url, urlOf(second)], { fetch: freezing, retryWrites: true });
+      const client = new Client([cable.url, urlOf(second)], { token, fetch: freezing, retryWrites: true });
       await client.counter('n').add(1, { idempotencyKey: 'a', w: 'all' });
       expect(sums([first, second])).toEqual([1, 1]);
     });

@@ -10,6 +10,7 @@ import { afterAll, afterEach, beforeEach, describe, expect, test } from 'vitest'
 import { Client } from '../../../../src/api/client/index.ts';
 import { generateKey, open, type OpenOptions, type Store } from '../../../../src/index.ts';
 import { run } from '../../../support/processes/cli-process.ts';
+import { ownerHeaders } from '../../../support/api/owner.ts';
 
 const key = generateKey();
 const folder = mkdtempSync(join(tmpdir(), 'hearsay-http-'));
@@ -201,7 +202,7 @@ describe('three members', () => {
     await cem.close();
     const gone = request(`${ann.address}/v1/keys/x?w=all&timeoutMs=600000`, {
       method: 'PUT',
-      headers: { 'content-type': 'application/json' },
+      headers: { 'content-type': 'application/json', ...(await ownerHeaders(ann.address as string)) },
     });
     gone.on('error', () => {});
     gone.end('{"value":1}');

@@ -8,6 +8,7 @@ import { Client, type SocketClass } from '../../../../src/api/client/index.ts';
 import { generateKey, type ListenOptions } from '../../../../src/index.ts';
 import { ask, occupyPort } from '../../../support/api/http-fake.ts';
 import { afterEachTidy, later, openStore, temporaryDir } from '../../../support/stores.ts';
+import { ownerTokenAt } from '../../../support/api/owner.ts';
 
 afterEachTidy();
 
@@ -83,7 +84,8 @@ describe('with an app', () => {
       expect(await ask(consolePort, path)).toMatchObject(UNKNOWN);
 
     await store.register('a').set(1);
-    const client = new Client(String(consolePort), { WebSocket: WebSocket as unknown as SocketClass });
+    const token = await ownerTokenAt(`http://127.0.0.1:${consolePort}`);
+    const client = new Client(String(consolePort), { token, WebSocket: WebSocket as unknown as SocketClass });
     const watch = client.watch('', { since: 'start', transport: 'websocket' });
     expect((await watch.next()).done).toBe(false);
     await watch.return();

@@ -8,6 +8,7 @@ import { ROUTES } from '../../../../src/api/http/routes.ts';
 import { generateKey, open, type Store } from '../../../../src/index.ts';
 import { EventReader } from '../../../support/api/http-fake.ts';
 import { Contract, type Document } from '../../../support/api/contract.ts';
+import { ownerHeaders } from '../../../support/api/owner.ts';
 
 let ann: Store;
 let bob: Store;
@@ -195,7 +196,11 @@ const STREAMS = [
 
 describe('responses match the document', () => {
   test('for every request', async () => {
-    const watch = new EventReader({ port: Number(new URL(ann.address ?? '').port) }, '/v1/watch?since=start');
+    const watch = new EventReader(
+      { port: ann.port as number },
+      '/v1/watch?since=start',
+      await ownerHeaders(ann.address as string),
+    );
     expect(await watch.status).toBe(200);
     const asked = new Set<string>();
     for (const [request, status, body] of REQUESTS) {

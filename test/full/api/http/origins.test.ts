@@ -182,8 +182,8 @@ describe('a page of another member', () => {
     const authorization = `Bearer ${hasKey ? await other.createToken({ name: 'page', mode: 'read' }) : 'ht1_x'}`;
     expect(await called(other, { origin, authorization })).toEqual(hasKey ? [200, origin] : [401, undefined]);
     expect(await called(other, { origin: LISTED, authorization })).toEqual([403, undefined]);
-    // A member's own page on its machine still needs no token.
-    expect((await called(server, { origin }))[0]).toBe(200);
+    // A member's own page on its machine needs a token only if there is a key.
+    expect((await called(server, { origin }))[0]).toBe(hasKey ? 401 : 200);
   });
 });
 

@@ -9,7 +9,7 @@ import { NEEDS, type Route } from '../../../../src/api/http/route.ts';
 import { createToken } from '../../../../src/platform/auth/issuer.ts';
 import type { TokenMode } from '../../../../src/platform/auth/token.ts';
 import { generateKey, open, type OpenOptions, type Store } from '../../../../src/index.ts';
-import { type Answer, ask as askPort, EventReader, type Sent } from '../../../support/api/http-fake.ts';
+import { type Answer, ask as askPort, askAsStranger, EventReader, type Sent } from '../../../support/api/http-fake.ts';
 
 const key = generateKey();
 const PAGE = 'https://app.example';
@@ -55,7 +55,7 @@ describe('each route', () => {
         expect(await code(target(route), { method, headers }), mode).toBe(expected);
       }
     }
-    const stranger = await ask(target(route), { method, headers: ELSEWHERE });
+    const stranger = await askAsStranger(portOf(store), target(route), { method });
     expect(stranger.json.code).toBe(needs === 'nobody' ? 'InvalidRequest' : 'TokenRequired');
     if (needs !== 'nobody') expect(stranger).toMatchObject({ status: 401, headers: { 'www-authenticate': 'Bearer' } });
     expect(await code(target(route), { method })).toBe('InvalidRequest');
@@ -202,7 +202,7 @@ describe('a caller without a token', () => {
       socket: { remoteAddress, localAddress: '192.168.1.7' },
     }) as unknown as IncomingMessage;
 
-  test('is the owner on this machine, and has no rights from another machine or through a proxy', () => {
+  test('is the owner of a local node without a key, and has no rights from another machine or through a proxy', () => {
     expect(callerOf(from('192.168.1.7'), admission)).toMatchObject({ mode: 'admin', prefixes: null });
     const required = expect.objectContaining({ code: 'TokenRequired' });
     expect(() => callerOf(from('192.168.1.8'), admission)).toThrow(required);

@@ -5,12 +5,15 @@ import { connect } from 'node:net';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { WebSocket } from 'ws';
 import { generateKey, open, type Store } from '../../../../src/index.ts';
+import { ownerHeaders } from '../../../support/api/owner.ts';
 
 let store: Store;
 let base: string;
+let owner: Record<string, string>;
 beforeAll(async () => {
   store = await open({ storage: 'memory', key: generateKey(), alone: true, listen: { port: 0 } });
   base = (store.address ?? '').replace('http', 'ws');
+  owner = await ownerHeaders(store.address ?? '');
 });
 afterAll(() => store.close());
 
@@ -62,7 +65,7 @@ async function take(source: AsyncGenerator<Record<string, unknown>>): Promise<Re
 
 describe('GET /v1/watch, upgraded', () => {
   test('sends the events of a watch, and selects its sub-protocol', async () => {
-    const socket = new WebSocket(`${base}/v1/watch?prefix=t%3A&since=start`, [PROTOCOL]);
+    const socket = new WebSocket(`${base}/v1/watch?prefix=t%3A&since=start`, [PROTOCOL], { headers: owner });
     const told = messagesOf(socket);
     expect(await take(told)).toMatchObject({ event: 'listing-begins', data: {} });
     expect(socket.protocol).toBe(PROTOCOL);
@@ -78,7 +81,9 @@ describe('GET /v1/watch, upgraded', () => {
     socket.close();
     await once(socket, 'close');
     // Behind the listing, with its id.
-    const again = new WebSocket(`${base}/v1/watch?prefix=t%3A&since=${String(end['id'])}`, [PROTOCOL]);
+    const again = new WebSocket(`${base}/v1/watch?prefix=t%3A&since=${String(end['id'])}`, [PROTOCOL], {
+      headers: owner,
+    });
     expect(await take(messagesOf(again))).toMatchObject({ data: { key: 't:tags' } });
     again.terminate();
   });
@@ -92,19 +97,22 @@ describe('GET /v1/watch, upgraded', () => {
   });
 
   test.each([
-    ['/v1/watch?since=nonsense', [PROTOCOL], {}, 400, 'InvalidClock'],
-    ['/v1/watch?nonsense=1', [PROTOCOL], {}, 400, 'InvalidRequest'],
-    ['/v1/watch', ['something.else'], {}, 400, 'InvalidRequest'],
+    ['/v1/watch?since=nonsense', [PROTOCOL], 'owner', 400, 'InvalidClock'],
+    ['/v1/watch?nonsense=1', [PROTOCOL], 'owner', 400, 'InvalidRequest'],
+    ['/v1/watch', ['something.else'], 'owner', 400, 'InvalidRequest'],
     ['/v1/watch', [PROTOCOL], { origin: 'https://evil.example' }, 403, 'ForeignPage'],
-    ['/v1/watch', [PROTOCOL], { host: 'evil.example' }, 403, 'ForeignHost'],
+    ['/v1/watch', [PROTOCOL], {}, 401, 'TokenRequired'],
     ['/v1/watch', [PROTOCOL, 'hearsay.bearer.ht1_nonsense'], {}, 401, 'TokenRefused'],
     ['/v1/watch', [PROTOCOL], { authorization: 'Bearer ht1_nonsense' }, 401, 'TokenRefused'],
   ] as const)('%s with %j %j is refused with %i %s', async (path, protocols, headers, status, code) => {
-    expect(await refusalOf(path, [...protocols], headers)).toMatchObject({ status, json: { code, status } });
+    expect(await refusalOf(path, [...protocols], headers === 'owner' ? owner : headers)).toMatchObject({
+      status,
+      json: { code, status },
+    });
   });
 
   test('an invalid handshake is refused with a problem response', async () => {
-    const headers = { connection: 'upgrade', upgrade: 'websocket', 'sec-websocket-protocol': PROTOCOL };
+    const headers = { ...owner, connection: 'upgrade', upgrade: 'websocket', 'sec-websocket-protocol': PROTOCOL };
     const asked = request(`${store.address ?? ''}/v1/watch`, { headers }).end();
     const [response] = (await once(asked, 'response')) as [IncomingMessage];
     expect(response.statusCode).toBe(400);
@@ -132,7 +140,7 @@ describe('GET /v1/watch, upgraded', () => {
 
   test('a client that disconnects before the response leaks nothing', async () => {
     const sockets = Array.from({ length: 20 }, () => {
-      const socket = new WebSocket(`${base}/v1/watch`, [PROTOCOL]);
+      const socket = new WebSocket(`${base}/v1/watch`, [PROTOCOL], { headers: owner });
       socket.on('error', () => {});
       return socket;
     });
@@ -144,18 +152,18 @@ describe('GET /v1/watch, upgraded', () => {
   });
 
   test('a client that sends a message is disconnected', async () => {
-    const socket = new WebSocket(`${base}/v1/watch`, [PROTOCOL]);
+    const socket = new WebSocket(`${base}/v1/watch`, [PROTOCOL], { headers: owner });
     await once(socket, 'open');
     socket.send('hello');
     expect((await once(socket, 'close'))[0]).toBe(1008);
-    const large = new WebSocket(`${base}/v1/watch`, [PROTOCOL]);
+    const large = new WebSocket(`${base}/v1/watch`, [PROTOCOL], { headers: owner });
     await once(large, 'open');
     large.send('x'.repeat(2_000));
     expect((await once(large, 'close'))[0]).toBe(1009);
   });
 
   test('a client that stops reading gets the newest states later, and older ones are not buffered', async () => {
-    const socket = new WebSocket(`${base}/v1/watch?prefix=large`, [PROTOCOL]);
+    const socket = new WebSocket(`${base}/v1/watch?prefix=large`, [PROTOCOL], { headers: owner });
     const told = messagesOf(socket);
     expect(await take(told), 'where it begins').toEqual({ event: 'position', data: {}, id: expect.any(String) });
     await store.register('large').set('first');

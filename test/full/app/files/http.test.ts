@@ -22,6 +22,7 @@ import {
 } from '../../../support/features/files.ts';
 import { holdersOf, openCluster } from '../../../support/features/spaces.ts';
 import { afterEachTidy, later, temporaryDir, until } from '../../../support/stores.ts';
+import { ownerHeaders } from '../../../support/api/owner.ts';
 
 afterEachTidy();
 
@@ -63,7 +64,10 @@ async function placeOf(where: string, options: OpenOptions = {}): Promise<Place>
 
 /** Starts a PUT and resolves when the node has begun to read its body. */
 async function beginUpload(url: string, headers: Record<string, string> = {}) {
-  const request = httpRequest(url, { method: 'PUT', headers: { expect: '100-continue', ...headers } });
+  const request = httpRequest(url, {
+    method: 'PUT',
+    headers: { expect: '100-continue', ...(await ownerHeaders(url)), ...headers },
+  });
   const response = once(request, 'response').then(([each]) => each as IncomingMessage);
   response.catch(() => {});
   request.on('error', () => {});
@@ -159,7 +163,7 @@ describe.each(['the default space', 'a holder', 'a member that forwards'])('%s',
     await expect(writer.files.put('ann/a', BYTES, { w: 9 })).rejects.toMatchObject({ code: 'QuorumImpossible' });
     const large = httpRequest(`${root}/files/ann/a`, {
       method: 'PUT',
-      headers: { 'content-length': FILE_BYTES_MAX + 1, expect: '100-continue' },
+      headers: { 'content-length': FILE_BYTES_MAX + 1, expect: '100-continue', ...(await ownerHeaders(root)) },
     });
     large.on('error', () => {}).flushHeaders();
     expect(await json((await once(large, 'response'))[0] as IncomingMessage)).toMatchObject({ code: 'FileTooLarge' });

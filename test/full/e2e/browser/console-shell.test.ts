@@ -116,7 +116,7 @@ describe.skipIf(!hasChromium)('the console', () => {
     const opening = app.context().waitForEvent('page');
     const opened = await app.evaluateHandle((url) => window.open(url), consoleUrl);
     const popup = await opening;
-    await heading(popup, 'Cluster');
+    await heading(popup, 'Sign in');
     await popup.evaluate((hash) => location.assign(hash), `#token=${token}`);
     await popup.getByRole('button', { name: 'Sign out' }).waitFor();
     // Session storage belongs to a tab, so the user also signs in and then opens the app in the same tab.

@@ -319,7 +319,7 @@ afterAll(() => profile?.end());
 async function checkConsole(machine: Machine, { says, state }: Side): Promise<void> {
   profile ??= new Profile(chromium as string);
   const page = await (await (browserStarted ??= profile.start())).newPage();
-  await page.goto(`${machine.url}/ui/`);
+  await page.goto(`${machine.url}/ui/#token=${machine.token ?? ''}`);
   await eventually(async () => {
     expect(await page.locator('.safety').count()).toBe(1);
     const problems = await page.locator('[aria-label=Network] strong').allTextContents();
