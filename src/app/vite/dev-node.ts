@@ -5,13 +5,13 @@
  *     page ──▶ Vite's port, /v1/sync ──▶ the node, on a loopback port
  *
  * Only sync, sign-in and calls of server functions are forwarded, so the rest of the HTTP API stays local.
- * Pages of other sites are refused, as by any node.
+ * Pages of other sites are refused, as by any node. Other devices need a token, or else the link in Vite's terminal
+ * (invitation.ts).
  *
- * Known limits: with `vite --host`, every device that reaches the server can sync, unless the node has a key. In
- * middleware mode Vite has no port, so no node is started.
+ * Known limit: in middleware mode Vite has no port, so no node is started.
  */
 import { existsSync } from 'node:fs';
-import type { IncomingMessage } from 'node:http';
+import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import { createRequire } from 'node:module';
 import { type AddressInfo, connect } from 'node:net';
 import { resolve } from 'node:path';
@@ -39,6 +39,7 @@ import { isAllowedHost } from './allowed-hosts.ts';
 import { type DevSignIn, tokenRoute } from './dev-sign-in.ts';
 import { forwardRequest, isForNode } from './forward-request.ts';
 import { reloadScript, serveRunId } from './interrupted-loads.ts';
+import { Invitation, NOT_INVITED } from './invitation.ts';
 import { nodeLogger } from './node-logger.ts';
 import { omitHtmlHookUnderSvelteKit } from './offline-sveltekit.ts';
 import { Preloads } from './preloads.ts';
@@ -138,8 +139,9 @@ function attach(server: Server, options: DevNodeOptions, files: ServerFiles): vo
   const { httpServer, config } = server;
   if (httpServer === null) return;
   const failed = (error: Error): void => config.logger.error(`hearsay: the node failed to stop. ${error.message}`);
+  const invitation = new Invitation(config.logger);
   const node = new NodeRunner({
-    open: () => start(server, httpServer.address() as AddressInfo, options, files),
+    open: () => start(server, httpServer.address() as AddressInfo, options, files, invitation),
     close: (store) => store.close().catch(failed),
   });
   // When Vite restarts, it configures the new server while the old one still holds the directory.
@@ -148,8 +150,9 @@ function attach(server: Server, options: DevNodeOptions, files: ServerFiles): vo
     restartOnSave(server, options, files, node);
     serveRunId(server);
   }
+  server.middlewares.use(invitation.route(config.base, () => node.store()));
   if (options.devSignIn && isDevelopment(server))
-    server.middlewares.use(tokenRoute(server, options.devSignIn, () => node.store()));
+    server.middlewares.use(tokenRoute(server, options.devSignIn, invitation, () => node.store()));
   server.middlewares.use((request, response, next) => {
     if (isForNode(request))
       void node.store().then((store) => forwardRequest(request, response, store?.port ?? undefined));
@@ -158,12 +161,14 @@ function attach(server: Server, options: DevNodeOptions, files: ServerFiles): vo
   httpServer.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
     if (![SYNC_PATH, SEALED_PATH].includes(request.url?.split('?', 1)[0] ?? '')) return;
     socket.on('error', () => {});
-    const isHostSafe =
-      options.key !== undefined || needsOwnKey(options) || isAllowedHost(request, settingsOf(server).allowedHosts);
+    const isHostSafe = hasKey(options) || isAllowedHost(request, settingsOf(server).allowedHosts);
     const isOwn = !isForeignPage(request, isHostSafe);
-    void node
-      .store()
-      .then((store) => (store?.port ? forward(request, socket, head, store.port, isOwn) : socket.destroy()));
+    void node.store().then((store) => {
+      if (!store?.port) socket.destroy();
+      else if (hasKey(options) || invitation.admits(request))
+        forward(request, socket, head, store.port, isOwn ? ownHeaders(request, hasKey(options)) : request.headers);
+      else socket.end(`HTTP/1.1 403 Forbidden\r\nconnection: close\r\n\r\n${NOT_INVITED}`, () => socket.destroy());
+    });
   });
   httpServer.once('close', () => {
     stopped = Promise.all([stopped, node.stop()]);
@@ -192,12 +197,15 @@ const isDevelopment = (server: Server): server is ViteDevServer =>
 const needsOwnKey = ({ key, join, devSignIn, oidc }: DevNodeOptions): boolean =>
   (key ?? join) === undefined && Boolean(devSignIn || oidc);
 
+const hasKey = (options: DevNodeOptions): boolean => options.key !== undefined || needsOwnKey(options);
+
 /** Resolves to undefined if the node cannot start. The app then still loads, and works offline. */
 async function start(
   server: Server,
   bound: AddressInfo,
   provided: DevNodeOptions,
   files: ServerFiles,
+  invitation: Invitation,
 ): Promise<Store | undefined> {
   const { logger, root } = server.config;
   const { backend, ...own } = provided;
@@ -223,6 +231,9 @@ async function start(
     const store = await openListening(root, port, {
       // Pages also dial the addresses that a node advertises. Other devices cannot reach its own port.
       addresses: [originOf(server, bound)],
+      // A node with a cluster of its own has the rules that the configuration has now.
+      withoutRules:
+        (rules ?? options.validate ?? options.join ?? options.dir ?? options.key ?? options.role) === undefined,
       ...options,
       ...(rules !== undefined && { validate: [options.validate ?? [], await loadRules(server, files, rules)].flat() }),
       key,
@@ -241,11 +252,10 @@ async function start(
     const link = ownKey && process.stdout.isTTY ? `${page}#token=${consoleToken(ownKey)}` : undefined;
     const howToSignIn = key === undefined ? '' : ` (to sign in: npx hearsay console --url ${store.port})`;
     if (store.consolePort !== undefined) logger.info(`  ➜  hearsay console: ${link ?? page + howToSignIn}`);
-    const isExposed = !/^(127\.|::1$)/.test(bound.address);
-    if (isExposed && devSignIn && isDevelopment(server))
-      logger.warn('  ➜  hearsay: every device that reaches this server can sign in as any user.');
-    if (isExposed && key === undefined)
-      logger.warn('  ➜  hearsay: every device that reaches this server can read and write its data.');
+    if (key === undefined || (devSignIn && isDevelopment(server)))
+      await invitation
+        .announce(store.status().storage.dir, server.resolvedUrls?.network ?? [])
+        .catch(({ message }: Error) => logger.error(`hearsay: cannot invite other devices. ${message}`));
     queueMicrotask(() => callListener('onOpen', () => onOpen?.(store)));
     return store;
   } catch (error) {
@@ -280,15 +290,26 @@ function originOf(server: Server, { port }: AddressInfo): string {
 }
 
 /**
- * The node cannot recognise a page of this server that was loaded over https, by a name or from another device. So the
- * origin of such a page (`isOwn`) is removed. Any other is left for the node, which tells the page why it is refused.
+ * The node cannot recognise a page of this server that was loaded over https, by a name or from another device. So such
+ * a page loses its origin. Without a key, the node takes only local programs, so it also loses its host and any mark of
+ * a proxy. Other pages keep their headers, and the node tells them why they are refused.
  */
-function forward(request: IncomingMessage, socket: Duplex, head: Buffer, port: number, isOwn: boolean): void {
+function ownHeaders({ headers }: IncomingMessage, hasTokens: boolean): IncomingHttpHeaders {
+  const { origin: _, 'sec-fetch-site': __, ...others } = headers;
+  if (hasTokens) return others;
+  const kept = Object.entries(others).filter(([name]) => /^(connection|upgrade|sec-websocket-.*)$/.test(name));
+  return { ...Object.fromEntries(kept), host: '127.0.0.1' };
+}
+
+function forward(
+  request: IncomingMessage,
+  socket: Duplex,
+  head: Buffer,
+  port: number,
+  headers: IncomingHttpHeaders,
+): void {
   if (socket.destroyed) return;
-  const removed = isOwn ? ['origin', 'sec-fetch-site'] : [];
-  const lines = Object.entries(request.headers)
-    .filter(([name]) => !removed.includes(name))
-    .map(([name, value]) => `${name}: ${String(value)}\r\n`);
+  const lines = Object.entries(headers).map(([name, value]) => `${name}: ${String(value)}\r\n`);
   const upstream = connect({ host: '127.0.0.1', port, noDelay: true });
   upstream.on('error', () => socket.destroy());
   socket.on('close', () => upstream.destroy());

@@ -11,6 +11,7 @@ import { isForeignPage } from '../../api/http/server/browsers.ts';
 import type { Store } from '../../api/store/store.ts';
 import type { IssueOptions } from '../../platform/auth/issuer.ts';
 import { isAllowedHost } from './allowed-hosts.ts';
+import { type Invitation, NOT_INVITED } from './invitation.ts';
 
 /** The rights of each user, as for `issueToken`. `true` stands for `{ write: [''] }`. */
 export type DevSignIn = true | Omit<IssueOptions, 'user'> | ((user: string) => Omit<IssueOptions, 'user'>);
@@ -20,6 +21,7 @@ const TOKEN_PATH = '/dev/token';
 export function tokenRoute(
   { config }: ViteDevServer,
   signIn: DevSignIn,
+  invitation: Invitation,
   storeOf: () => Promise<Store | undefined>,
 ): Connect.NextHandleFunction {
   async function answer(request: IncomingMessage): Promise<[status: number, text: string]> {
@@ -29,6 +31,7 @@ export function tokenRoute(
     if (request.method !== 'POST' || !user) return [400, `Use POST ${TOKEN_PATH}?user=NAME.`];
     const store = await storeOf();
     if (store === undefined) return [503, "The node is not running. See Vite's terminal."];
+    if (!invitation.admits(request)) return [403, NOT_INVITED];
     try {
       return [200, await store.issueToken({ ...rightsOf(signIn, user), user })];
     } catch (error) {

@@ -180,6 +180,25 @@ test('a page may sync under exactly the host names that Vite serves', async () =
   expect(await outcomeOf(origin, tunnelled('other.test'))).toBe(FORBIDDEN);
 });
 
+test.each([false, true])('another device needs the link in the terminal (devSignIn: %s)', async (devSignIn) => {
+  const logged: string[] = [];
+  const config = configOf(temporaryDir(), hearsay({ devSignIn }), logged);
+  const server = await startVite(config);
+  const isAdmitted = async (cookie: string): Promise<boolean> => {
+    const [origin, headers] = [originOf(server), { 'x-forwarded-for': '192.0.2.7', cookie }];
+    if (devSignIn) return (await fetch(`${origin}/dev/token?user=ann`, { method: 'POST', headers })).ok;
+    return (await outcomeOf(origin, { ...pageAt('192.0.2.1:5173'), ...headers }).catch(String)) === ACCEPTED;
+  };
+  expect(await isAdmitted('hearsay-dev-undefined=1')).toBe(false);
+  expect((await fetch(`${originOf(server)}/v1/dev/aaaaaaaaaa`)).status).toBe(404);
+
+  const [path] = /\/v1\/dev\/\w+/.exec(logged.join()) ?? [];
+  const { headers } = await fetch(`${originOf(server)}${path}`, { redirect: 'manual' });
+  expect(headers.get('location')).toBe('/');
+  await server.restart();
+  expect(await isAdmitted(`other=1; ${headers.get('set-cookie')?.split(';')[0]}`)).toBe(true);
+});
+
 test('`allowedHosts: true` does not open a node without a key to DNS rebinding', async () => {
   expect(await outcomeOf(await viteAllowing(true), pageAt('other.test'))).toBe(FORBIDDEN);
   expect(await outcomeOf(await viteAllowing(true, { key: generateKey() }), pageAt('other.test'))).toBe(ACCEPTED);
