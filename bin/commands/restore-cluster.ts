@@ -5,6 +5,7 @@ import {
   type ClusterRestorePlan,
   type ClusterRestoreProgress,
   HearsayError,
+  openReadOnly,
   parseKey,
   planClusterRestore,
   type RecoveryOptions,
@@ -23,7 +24,7 @@ import { note, oneLine, print, printJson } from '../output/output.ts';
 import { Progress } from '../output/progress.ts';
 import { interruptible } from '../system/interruptible.ts';
 import { ownCommand } from '../system/platform.ts';
-import { isReachable, listeningFlags, restoredStart } from '../service/restored-start.ts';
+import { isReachable, listeningFlags, OTHER_OPTIONS_NOTE, restoredStart, rulesFor } from '../service/restored-start.ts';
 
 export interface LostClusterOptions {
   readonly dir: string;
@@ -191,10 +192,16 @@ async function nextSteps(
   // The port is taken from the first address, which should be that of the member with the newest backup.
   const isNewest = ({ node }: { node: string }): number => Number(node === plan.chains[0]?.node);
   const addresses = plan.members.toSorted((a, b) => isNewest(b) - isNewest(a)).flatMap((member) => member.addresses);
-  const { start, commandFor } = restoredStart(dir, await listeningFlags(addresses, plan.key !== 'none'));
+  await using store = await openReadOnly({ dir });
+  const [rules, rulesNotes] = rulesFor(store.status());
+  const { start, commandFor } = restoredStart(dir, {
+    ...(await listeningFlags(addresses, plan.key !== 'none')),
+    ...rules,
+  });
   return [
     `Start it with: ${start}`,
-    "Add the old member's other options, such as --backups, --rules, --backend or --serve. Devices look for it at an old address.",
+    ...rulesNotes,
+    OTHER_OPTIONS_NOTE,
     recovery === undefined
       ? `The recovery window is closed, so devices keep the newer work that write rules would refuse. To take it back, run: ${commandFor('recovery open')}`
       : `The recovery window is open for ${oneLine(admittedText(recovery.users ?? null))}. See which devices have returned: ${commandFor('recovery status')}`,

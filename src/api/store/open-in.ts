@@ -187,7 +187,7 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
         }),
       }));
 
-  const memberRules = new MemberRules(options.validate === undefined ? undefined : rules.length > 0);
+  const memberRules = new MemberRules(rules.length > 0 || (options.withoutRules === true ? false : undefined));
   const platform: Platform = {
     isUnread: role === 'member' ? retention.in(null, () => 0) : undefined,
     hash: sha256,
