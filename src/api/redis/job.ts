@@ -75,7 +75,8 @@ export class Job {
       : requests.command.isWrite;
     if (!isWrite) return reply === undefined ? undefined : { reply };
     const written = this.#keyspace.commit(transaction);
-    if (keys !== undefined && transaction.hasWritten) parts.permits.wrote(parts, keys);
+    if (keys !== undefined && transaction.hasWritten)
+      parts.permits.wrote(parts, keys, () => transaction.edits.map(({ path }) => path));
     if (reply === undefined) {
       this.#attemptCount = 0;
       this.#hasDeleted ||= transaction.hasWritten;

@@ -55,8 +55,6 @@ export const PERMIT_WAIT_MS = 1_000;
 export const PERMIT_BUSY_MS = 3 * PERMIT_WAIT_MS;
 /** The permits that are kept of one member, and the asks that wait here. A permit that is dropped costs one more ask. */
 export const PERMITS_MAX = 65_536;
-/** The spaces whose last exclusive writes are remembered. Those matter only until they have replicated. */
-export const PERMIT_SPACES_MAX = 4_096;
 
 /** Cursors that the node remembers, at about 1 kB each. Users share them, and a user's oldest goes first. */
 export const CURSORS_MAX = 16_384;

@@ -4,7 +4,7 @@
  *
  * Keys are hashed into *buckets*. A member runs such a command only while it has a *permit* for the key's bucket from each other
  * member. Of two members, at most one has the other's permit. It keeps that until the other asks, so a bucket that only one member
- * uses costs no message. A permit names the giver's last write to the bucket, and the command waits until that has arrived:
+ * uses costs no message. A permit names the giver's writes to the bucket (last-writes.ts), and the command waits for them:
  *
  *     A: LPOP jobs, as the event (a,7)
  *     B: LPOP jobs ──ask──▶ A
@@ -22,21 +22,21 @@
  * Roucairol, *On mutual exclusion in computer networks* (1983).
  */
 import { crc32 } from 'node:zlib';
-import type { Actor } from '../../../crdts/causality/dot.ts';
-import { Clock } from '../../../crdts/causality/clock.ts';
 import { decodeUtf8, encodeUtf8, Reader, Writer } from '../../../crdts/encoding/bytes.ts';
+import type { Path } from '../../../crdts/encoding/path.ts';
 import { NO_BYTES } from '../../../crdts/records/record.ts';
 import type { Replica } from '../../core/replica/replica.ts';
 import type { Channel } from '../../core/spaces/contract.ts';
 import type { MemberSpaces } from '../../runtime/spaces/member-spaces.ts';
 import type { Node } from '../../runtime/node/node.ts';
-import { PERMIT_BUSY_MS, PERMIT_SPACES_MAX, PERMIT_WAIT_MS, PERMITS_MAX } from './limits.ts';
+import { haveArrived, LastWrites, readWrites, type Writes } from './last-writes.ts';
+import { PERMIT_BUSY_MS, PERMIT_WAIT_MS, PERMITS_MAX } from './limits.ts';
 import type { Bytes } from './replies.ts';
 
 /** All members must agree on this number and on the hash, so neither can change. */
 const BUCKETS = 256;
 
-/** An ask is `id, ticket, name`. An answer is `id, BUSY`, or `id, GIVE, clock`. Members of other releases read them. */
+/** An ask is `id, ticket, name`. An answer is `id, BUSY`, or `id, GIVE, writes`. Members of other releases read them. */
 const [BUSY, GIVE] = [0, 1];
 
 /** How a member without a Redis port, or of 0.6.0 or earlier, closes the tunnel. */
@@ -57,8 +57,10 @@ export interface Claim {
   release(): void;
 }
 
-/** The name of a bucket is its number, a colon and its space. */
-const nameOf = (space: string, key: Bytes): string => `${crc32(key) % BUCKETS}:${space}`;
+const bucketOf = (key: Bytes): number => crc32(key) % BUCKETS;
+
+/** Names a bucket among those of all spaces. */
+const nameOf = (space: string, key: Bytes): string => `${bucketOf(key)}:${space}`;
 
 interface Want {
   /** 0 once it has all its permits, so that it keeps them. */
@@ -72,12 +74,12 @@ interface Want {
 interface Peer {
   readonly channel: Channel;
   state: 'asked' | 'ignored' | 'refused' | 'closed';
-  /** By bucket. The clock has the writes that must be here first. */
-  readonly permits: Map<string, Clock>;
+  /** By bucket, the writes that must be here first. Null once they are. */
+  readonly permits: Map<string, Writes | null>;
   /** The unanswered asks, by bucket. */
   readonly asks: Map<string, { readonly id: number; timer: NodeJS.Timeout }>;
-  /** Set while its writes are late. Until they arrive, commands do not wait for its later ones. */
-  isLate?: (() => boolean) | undefined;
+  /** By space, writes that did not arrive in time. Until they do, commands do not wait for its later ones. */
+  readonly late: WeakMap<Replica, Writes>;
 }
 
 /** An ask of another member. */
@@ -89,13 +91,6 @@ interface Request {
   isDeferred: boolean;
 }
 
-/** The numbers of this member's last events in a space. `floor` is for the buckets that are not listed. */
-interface LastWrites {
-  readonly actor: Actor;
-  floor: number;
-  readonly byName: Map<string, number>;
-}
-
 export class Permits {
   readonly #node: Node;
   readonly #spaces: MemberSpaces;
@@ -103,8 +98,7 @@ export class Permits {
   /** The oldest first. A connection has at most one. */
   readonly #wants = new Set<Want>();
   readonly #requests = new Set<Request>();
-  /** By space. */
-  readonly #lastWrites = new Map<string, LastWrites>();
+  readonly #lastWrites = new LastWrites();
   #ticket = 0;
   #lastId = 0;
   #isAdvanceDue = false;
@@ -123,37 +117,28 @@ export class Permits {
     if (nodes.length === 0) return undefined;
     const peers = nodes.flatMap((node) => this.#peers.get(node) ?? this.#open(node) ?? []);
     const names = new Set(keys.map((key) => nameOf(space, key)));
-    const lagging = (): Peer[] => peers.filter((peer) => isLagging(peer, names, replica));
-    if (hasPermits(peers, names) && lagging().length === 0) return undefined;
+    const hasWrites = (): boolean => peers.every((peer) => missingWrites(peer, names, replica).length === 0);
+    if (hasPermits(peers, names) && hasWrites()) return undefined;
 
     let want: Want;
     const permitted = new Promise<void>((proceed) => (want = { ticket: ++this.#ticket, names, peers, proceed }));
     this.#wants.add(want!);
     this.#advanceSoon();
     const ready = permitted.then(async () => {
-      await this.#spaces.running.until(() => lagging().length === 0, { timeoutMs: PERMIT_WAIT_MS });
-      for (const peer of lagging()) {
-        const clocks = Array.from(names, (name) => peer.permits.get(name) ?? NOTHING);
-        peer.isLate = () => !clocks.every((clock) => replica.engine.clock.contains(clock));
+      if (await this.#spaces.running.until(hasWrites, { timeoutMs: PERMIT_WAIT_MS })) return;
+      for (const peer of peers) {
+        const [late] = missingWrites(peer, names, replica);
+        if (late !== undefined) peer.late.set(replica, late);
       }
     });
     return { ready, release: () => void (this.#wants.delete(want) && this.#advanceSoon()) };
   }
 
   /** Call right after a command with these keys has written. */
-  wrote({ space, replica: { engine } }: Scope, keys: readonly Bytes[]): void {
-    const { actor } = engine;
-    if (actor === null) return;
-    const n = engine.clock.max(actor);
-    const known = this.#lastWrites.get(space);
-    const last = known?.actor === actor ? known : { actor, floor: 0, byName: new Map<string, number>() };
-    if (last !== known) {
-      if (this.#lastWrites.size >= PERMIT_SPACES_MAX) this.#lastWrites.clear();
-      this.#lastWrites.set(space, last);
-    }
-    // A member that is alone saves the hashing.
-    if (this.#peers.size === 0) last.floor = n;
-    else for (const key of keys) last.byName.set(nameOf(space, key), n);
+  wrote({ space, replica }: Scope, keys: readonly Bytes[], paths: () => readonly Path[]): void {
+    // A member that is alone saves the work.
+    const buckets = this.#peers.size === 0 ? undefined : new Set(keys.map(bucketOf));
+    this.#lastWrites.note(space, replica.engine, buckets, paths);
   }
 
   /** A tunnel calls back from within the state machine of spaces, which must return before it is called again. */
@@ -178,7 +163,7 @@ export class Permits {
   #open(node: string): Peer | undefined {
     const channel = this.#spaces.tunnel(node, 'permits', NO_BYTES);
     if (channel === undefined) return undefined;
-    const peer: Peer = { channel, state: 'asked', permits: new Map(), asks: new Map() };
+    const peer: Peer = { channel, state: 'asked', permits: new Map(), asks: new Map(), late: new WeakMap() };
     this.#peers.set(node, peer);
     channel.onMessage = (bytes) => this.#answered(peer, new Reader(bytes));
     channel.onClose = (code) => this.#drop(peer, REFUSALS.has(code) ? 'refused' : 'closed');
@@ -211,7 +196,7 @@ export class Permits {
     peer.asks.delete(name);
     // The commands that wait ask again for what they lose here.
     if (peer.permits.size >= PERMITS_MAX) peer.permits.clear();
-    peer.permits.set(name, Clock.read(reader));
+    peer.permits.set(name, readWrites(reader));
     this.#advanceSoon();
   }
 
@@ -258,7 +243,7 @@ export class Permits {
       want.ticket < ticket || (want.ticket === ticket && this.#node.id < channel.remote);
     if ([...this.#wants].some((want) => want.names.has(name) && isEarlier(want))) {
       // This member may be waiting for a third one. The peer must not take it for the silent one.
-      if (!request.isDeferred) channel.send(answerOf(id));
+      if (!request.isDeferred) channel.send(answerOf(id, BUSY).finish());
       request.isDeferred = true;
       return;
     }
@@ -268,29 +253,29 @@ export class Permits {
     // A permit that is on its way here crosses this one, and must not count.
     clearTimeout(peer?.asks.get(name)?.timer);
     peer?.asks.delete(name);
-    channel.send(answerOf(id, this.#writesTo(name)));
-  }
-
-  #writesTo(name: string): Clock {
-    const clock = new Clock();
-    const last = this.#lastWrites.get(name.slice(name.indexOf(':') + 1));
-    const n = Math.max(last?.floor ?? 0, last?.byName.get(name) ?? 0);
-    if (n > 0) clock.add(last!.actor, 1, n);
-    return clock;
+    const answer = answerOf(id, GIVE);
+    this.#lastWrites.write(answer, name.slice(name.indexOf(':') + 1), Number.parseInt(name));
+    channel.send(answer.finish());
   }
 }
 
 const hasPermits = (peers: readonly Peer[], names: ReadonlySet<string>): boolean =>
   peers.every(({ state, permits }) => state !== 'asked' || [...names].every((name) => permits.has(name)));
 
-/** Whether a command must wait for writes of the peer to these buckets. */
-function isLagging(peer: Peer, names: ReadonlySet<string>, { engine }: Replica): boolean {
-  if (peer.isLate?.() === false) peer.isLate = undefined;
-  if (peer.state !== 'asked' || peer.isLate !== undefined) return false;
-  return [...names].some((name) => !engine.clock.contains(peer.permits.get(name) ?? NOTHING));
+/** Returns the writes of the peer to these buckets that a command must wait for. */
+function missingWrites(peer: Peer, names: ReadonlySet<string>, replica: Replica): Writes[] {
+  const { engine } = replica;
+  const late = peer.late.get(replica);
+  if (peer.state !== 'asked' || (late !== undefined && !haveArrived(late, engine))) return [];
+  peer.late.delete(replica);
+  return [...names].flatMap((name) => {
+    const writes = peer.permits.get(name);
+    if (writes === undefined || writes === null) return [];
+    if (!haveArrived(writes, engine)) return writes;
+    peer.permits.set(name, null);
+    return [];
+  });
 }
-
-const NOTHING = new Clock();
 
 function askOf(id: number, ticket: number, name: string): Uint8Array {
   const writer = new Writer();
@@ -300,11 +285,9 @@ function askOf(id: number, ticket: number, name: string): Uint8Array {
   return writer.finish();
 }
 
-/** Without `writes`, it says that the permit will come later. */
-function answerOf(id: number, writes?: Clock): Uint8Array {
+function answerOf(id: number, kind: number): Writer {
   const writer = new Writer();
   writer.varint(id);
-  writer.byte(writes === undefined ? BUSY : GIVE);
-  writes?.write(writer);
-  return writer.finish();
+  writer.byte(kind);
+  return writer;
 }
