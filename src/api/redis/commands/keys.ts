@@ -1,12 +1,12 @@
 /** The commands for keys of any type. */
 import { endOfPrefix, keyPrefix, keyPrefixOf, keysPrefix, nameAt, type Path } from '../../../../crdts/encoding/path.ts';
 import { bothOf, eitherOf } from '../../../core/cluster/prefixes.ts';
-import type { Catalog } from '../../../core/schema/catalog.ts';
+import { appDataError, isAppData } from '../data/app-data.ts';
 import { Key } from '../data/key.ts';
 import type { Transaction } from '../data/transaction.ts';
 import { nameOf } from '../data/values.ts';
-import { bytesOfText, OK, status } from '../replies.ts';
-import { type Command, type Commands, KEYS, reading, syntaxError, writing } from './command.ts';
+import { bytesOfText, status } from '../replies.ts';
+import { type Call, type Command, type Commands, KEYS, reading, writing } from './command.ts';
 import { type Filter, type Listing, scan, whole } from './listings.ts';
 import { Pattern } from './pattern.ts';
 import { removalInSlices } from './removal.ts';
@@ -42,11 +42,21 @@ const keysWith = ({ pattern, type }: Filter): Listing =>
     }
   };
 
+/** Cache libraries delete whatever `KEYS` or `SCAN` has listed. Returns `prefix`. */
+function checkDeletable({ keyspace, transaction }: Call, prefix: Path): Path {
+  if (!isAppData(keyspace, transaction, prefix)) return prefix;
+  throw appDataError(
+    prefix,
+    'Give a cache a key prefix of its own. To delete this key on purpose, use "hearsay del" or EXPIRE with 0.',
+  );
+}
+
 const del: Command = {
   ...writing(
     -2,
     (call, names) => {
       const keys = Array.from(new Set(names), (name) => call.key(name));
+      for (const name of names) checkDeletable(call, keyPrefix(nameOf(name)));
       const count = keys.filter((key) => key.has()).length;
       for (const key of keys) key.remove(keys.length === 1 && call.isAlone && !call.keyspace.isValidated);
       return count;
@@ -58,44 +68,17 @@ const del: Command = {
     for (const name of names) call.key(name);
     const prefixes = Array.from(new Set(names), (name) => keyPrefix(nameOf(name)));
     return removalInSlices<number>(
-      function* (_, after = -1) {
-        for (let at = after + 1; at < prefixes.length; at++) yield [at, prefixes[at]];
+      function* (slice, after = -1) {
+        for (let at = after + 1; at < prefixes.length; at++) yield [at, checkDeletable(slice, prefixes[at]!)];
       },
       (count) => count,
     );
   },
 };
 
-/** A connection has one database, so `FLUSHALL` is the same. `ASYNC` is ignored: later commands must not find the keys. */
-const flush: Command = writing(
-  -1,
-  ({ keyspace }, options) => {
-    if (options.length > 1 || !options.every((option) => /^a?sync$/i.test(option))) throw syntaxError();
-    const prefixes = keyspace.writablePrefixes();
-    return removalInSlices<string>(
-      function* ({ transaction }, after) {
-        const catalog = keyspace.parts.catalog();
-        for (const [name, prefix] of keysUnder(transaction, prefixes, after))
-          yield [name, isOfCollection(catalog, name) ? undefined : prefix];
-      },
-      () => OK,
-    );
-  },
-  KEYS.none,
-);
-
-/** True for a row, such as `tasks/1`, and for its documents and files, whose keys begin with `tasks/1/`. */
-function isOfCollection(catalog: Catalog, name: string): boolean {
-  for (let slash = name.indexOf('/'); slash >= 0; slash = name.indexOf('/', slash + 1))
-    if (catalog.collection(name.slice(0, slash)) !== undefined) return true;
-  return false;
-}
-
 export const KEY_COMMANDS: Commands = {
   del,
   unlink: del,
-  flushdb: flush,
-  flushall: flush,
   exists: reading(-2, (call, names) => names.filter((name) => call.key(name).has()).length, KEYS.all),
   type: reading(2, (call, [name]) => status(call.key(name).type ?? 'none')),
   scan: reading(-2, (call, args) => scan(call, undefined, args, keysWith), KEYS.none),

@@ -2,6 +2,7 @@
 import { type Bytes, OK, quoted, RedisError, type Reply, status } from '../replies.ts';
 import { arityError, type Command, KEYS, numberOf, reading, type Signature } from './command.ts';
 import { EXPIRY_COMMANDS } from './expiry.ts';
+import { FLUSH_COMMANDS } from './flush.ts';
 import { HASH_COMMANDS } from './hashes.ts';
 import { KEY_COMMANDS } from './keys.ts';
 import { LIST_COMMANDS } from './lists.ts';
@@ -21,6 +22,7 @@ const COMMANDS = new Map<string, Command | Signature>([
     ...SET_COMMANDS,
     ...LIST_COMMANDS,
     ...KEY_COMMANDS,
+    ...FLUSH_COMMANDS,
     ...EXPIRY_COMMANDS,
     ping: reading(-1, (_, args) => ping(args), KEYS.none),
     echo: reading(2, (_, [text]) => text, KEYS.none),

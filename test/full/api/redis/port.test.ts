@@ -497,7 +497,7 @@ test('INFO counts the keys that the client may read, and does not wait for a lon
 test('SCAN returns each key once on any connection, while its keys are deleted', async () => {
   const [redis, store] = await openRedis();
   const clients = [redis, respOf(store)];
-  await fill(store, 1_000, (at) => store.register(`k${at}`).set(1));
+  await fill(store, 1_000, (at) => store.register(`k${at}`).set('x'));
   const found: string[] = [];
   let cursor = '0';
   do {
