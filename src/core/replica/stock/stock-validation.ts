@@ -47,6 +47,7 @@ import {
   type ProposedBatch,
   type ProposedWrite,
   proposedWrites,
+  shortensLife,
   type Refusal,
 } from '../rules/validation/rule.ts';
 import type { Shares } from './shares.ts';
@@ -290,6 +291,8 @@ export function* writesIn(batch: ProposedBatch): Generator<[Path, ProposedWrite]
   for (const change of batch.changes) {
     if (stockRecordAt(change.path) !== null) continue;
     for (const write of proposedWrites(change, batch)) yield [change.path, write];
+    if (!shortensLife(change, batch.reader.records.nowMs())) continue;
+    for (const write of proposedWrites({ ...change, after: [], added: [] }, batch)) yield [change.path, write];
   }
   for (const [map, ofStock] of byStock(batch.changes)) {
     const firstPath = ofStock[0]?.change.path ?? map;

@@ -45,6 +45,23 @@ async function refusals(leaf: Store, count: number): Promise<unknown[]> {
 
 const outcomeOf = (work: PromiseLike<unknown>): PromiseLike<unknown> => work.then(() => 'ok', codeOf);
 
+test('a time to live does not get around a rule that forbids deletes', async () => {
+  const member = await openMember({ validate: ({ newValue }) => newValue !== undefined || 'No deletes.' });
+  await member.set('t/votes').add('bob');
+  await member.register('t/title').set('Lunch');
+  const [brief, long] = [{ ttlMs: 600_000 }, { ttlMs: 6_000_000 }];
+  const leaf = await openLeaf(member, tokenOf('ann'));
+  await leaf.set('t/votes').add('bob', brief);
+  expect(await refusals(leaf, 1)).toMatchObject([['t/votes', expect.anything(), 'No deletes.']]);
+
+  const client = new Client(String(member.address), { token: tokenOf('ann') });
+  expect(await outcomeOf(client.register('t/title').set('Lunch', brief))).toBe('WriteRefused');
+  // A new value may expire, and its life may be extended.
+  const outcomes = [];
+  for (const ttl of [brief, long, brief]) outcomes.push(await outcomeOf(client.register('t/session').set(1, ttl)));
+  expect(outcomes).toEqual(['ok', 'ok', 'WriteRefused']);
+});
+
 test('a refused batch reverts on its writer, and no watcher or other leaf sees any of it', async () => {
   const member = await openMember({ validate: noBad, journal: { entries: 100 } });
   await member.register('t/a').set('old');

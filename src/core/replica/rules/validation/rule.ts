@@ -9,7 +9,7 @@ import { documentsAt } from '../../../../../crdts/documents/chunk-path.ts';
 import { corruptRecordError, readStored } from '../../../../../crdts/errors/corruption.ts';
 import { hasCode } from '../../../../../crdts/errors/error.ts';
 import { parsePath, type ParsedPath, type Path } from '../../../../../crdts/encoding/path.ts';
-import { type Entry, liveEntries } from '../../../../../crdts/records/record.ts';
+import { type Entry, expiryOf, liveEntries } from '../../../../../crdts/records/record.ts';
 import { counterValue, isCounterPresent } from '../../../../../crdts/types/counter.ts';
 import { decodeValue, registerValue } from '../../../../../crdts/types/register.ts';
 import { isOn } from '../../../../../crdts/types/toggle.ts';
@@ -235,6 +235,13 @@ export function proposedWrites(change: Change, { token, space, reader, restoreOf
       },
     }));
   }
+}
+
+/** Whether the change makes an existing value expire sooner. That is a delayed delete, so rules validate it as one too. */
+export function shortensLife({ path, before, after, added }: Change, nowMs: number): boolean {
+  if (!added.some(({ expires }) => expires !== 0)) return false;
+  if ((expiryOf(after) || Infinity) >= (expiryOf(before) || Infinity)) return false;
+  return parsePath(path).type === 'register' ? liveEntries(before, nowMs).length > 0 : isOn(before, nowMs);
 }
 
 const sumOf = (entries: readonly Entry[]): number | undefined =>
