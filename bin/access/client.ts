@@ -12,7 +12,6 @@ import { Client, ClientError, type Fetch, nodeUrl } from '../../src/api/client/i
 import { asOwner } from '../../src/api/store/as-owner.ts';
 import { isExposed } from '../../src/platform/transport/sealed-http/contract.ts';
 import { usageFailure } from '../output/failure.ts';
-import { warn } from '../output/output.ts';
 import { isLoopbackHost } from '../system/platform.ts';
 import { shellSession } from '../shell/session.ts';
 import { readText } from '../input/text-file.ts';
@@ -124,19 +123,8 @@ function senderTo(node: URL): Fetch {
     const hasSecret = init.headers['authorization'] !== undefined || new URL(target).pathname.endsWith('/v1/sign-in');
     const { sealedFetch } =
       hasSecret && isExposed(node) ? await import('../../src/platform/transport/sealed-http/fetch.ts') : {};
-    const response = await (sealedFetch?.(node, target, { ...init, signal }) ?? unsealed(target, { ...init, signal }));
-    warnOnce(response.headers.get('hearsay-warning'));
-    return response;
+    return sealedFetch?.(node, target, { ...init, signal }) ?? unsealed(target, { ...init, signal });
   };
-}
-
-let lastWarning: string | null = null;
-
-/** A command may send thousands of requests that all get the same warning. */
-function warnOnce(text: string | null): void {
-  if (text === null || text === lastWarning) return;
-  lastWarning = text;
-  warn(text);
 }
 
 const headerText = (value: string | readonly string[] | undefined): string | null =>

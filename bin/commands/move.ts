@@ -59,6 +59,7 @@ const REASONS: Readonly<Record<LeftRecord['reason'], string>> = {
   conflict: 'the space has another value, or has deleted it',
   'no-contents': 'the contents of the file are missing',
   changed: 'it was written during the move',
+  'unvalidated-delete': 'it was deleted after it had moved, and no write rule could check that',
 };
 
 async function report(result: MoveResult, { prefix, to, keepPrefix }: MoveOptions): Promise<void> {
@@ -76,9 +77,11 @@ async function report(result: MoveResult, { prefix, to, keepPrefix }: MoveOption
     note(
       'To settle conflicts, repeat with --prefer source or --prefer target. --add-counters sums two counters or stocks.',
     );
+  if (left.some(({ reason }) => reason === 'unvalidated-delete'))
+    note('To delete those records in the space too, repeat with --prefer source. --prefer target keeps them.');
   if (isStillWritten) note(`Writes are still arriving under ${jsonText(prefix)}. Switch their writers to the space.`);
   note(
-    'Later writes under the prefix, such as those of offline devices, stay in the default space. Repeat this command to move them.',
-    'Later deletes are not moved, and write rules may refuse a later edit to a moved row.',
+    'Later writes and deletes under the prefix, such as those of offline devices, stay in the default space. Repeat this command within 30 days to move them.',
+    'Write rules may refuse a later edit to a moved row.',
   );
 }

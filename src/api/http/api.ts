@@ -59,8 +59,6 @@ export interface ApiOptions
   readonly loadConsole?: (() => Promise<ConsoleFiles>) | undefined;
   /** Counts responses. */
   readonly meter?: HttpMeter | undefined;
-  /** Returns true if the node was removed from its cluster. Responses to writes then carry a warning. */
-  readonly isRemoved?: (() => boolean) | undefined;
   /**
    * Returns true just after this process has stalled. A write with an idempotency key is then dropped if its client has
    * gone.
@@ -139,7 +137,6 @@ export function createApi(store: ApiStore, options: ApiOptions = {}): Api {
     hasRules: options.hasRules === true,
     admission,
     spans,
-    isRemoved: options.isRemoved,
     hasStalledRecently: options.hasStalledRecently,
     functions: options.functions,
     leave: options.leave,

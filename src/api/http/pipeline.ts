@@ -57,9 +57,6 @@ const FINISH_MS = 1_000;
 /** The interval between checks of the tokens of open streams. A check takes a few microseconds per stream. */
 const TOKEN_CHECK_MS = 1_000;
 
-const REMOVED_WARNING =
-  'This node was removed from its cluster. Writes will not reach other nodes until it is started with --rejoin.';
-
 /** A request in progress: its inputs, followed by the fields that the pipeline fills in. */
 export interface Visit {
   readonly method: string;
@@ -105,7 +102,6 @@ export interface PipelineParts
   readonly functions?: Context['functions'];
   readonly admission: Admission;
   readonly spans: Spans | null;
-  readonly isRemoved?: (() => boolean) | undefined;
   readonly hasStalledRecently?: (() => boolean) | undefined;
 }
 
@@ -206,9 +202,7 @@ export class Pipeline {
     const unwrapped = route.unwrap?.(decoded, query.text('type'));
     const body = unwrapped?.body ?? decoded;
     if (route.body !== undefined) checkBody(body, route.body, () => route.adviceFor?.(body, part));
-    const { store, isRemoved, hasRules } = this.#parts;
-    const mayWrite = route.method !== 'GET' && (route.needs === 'write' || route.needs === 'admin');
-    if (mayWrite && isRemoved?.() === true) responseHeaders['hearsay-warning'] = REMOVED_WARNING;
+    const { store, hasRules } = this.#parts;
     const context = this.#context;
     const from = visit.request?.socket.remoteAddress ?? '';
     const call = {

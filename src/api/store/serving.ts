@@ -92,7 +92,6 @@ export async function serve(
     oidc,
     leave,
     invitations,
-    isRemoved: () => node.isRemoved,
     hasStalledRecently: () => stalls.hasStalledRecently,
     hasRules,
     functions,

@@ -19,6 +19,8 @@ import { isJoining } from '../sync/rounds/joining-round.ts';
 import type { Link } from '../sync/link.ts';
 import type { ReceiveHooks } from '../sync/receiver.ts';
 import type { ComponentEvents, Components } from './components.ts';
+
+export type ChangeListener = (path: Path, before: StoredRecord, after: StoredRecord) => void;
 import { dispatch } from './dispatch.ts';
 import type { Peer } from './links/peer.ts';
 import { RECOVERING } from './checks/contents.ts';
@@ -45,7 +47,8 @@ export class Events implements ComponentEvents {
     const parts = this.#parts;
     parts.contents.changed(path, before, after);
     parts.indexSets.changed(path);
-    if (parts.changeListeners.size > 0) for (const listener of parts.changeListeners) listener(path);
+    const listeners: ReadonlySet<ChangeListener> = parts.changeListeners;
+    if (listeners.size > 0) for (const listener of listeners) listener(path, before, after);
     parts.space?.changed(path, before, after);
     parts.roleHooks.changed(path, before, after);
     const isSystem = path[0] === SYSTEM;

@@ -37,7 +37,7 @@ import type { History } from '../sync/upload/history.ts';
 import { Components } from './components.ts';
 import type { ReplicaCore, ReplicaMeasures, ReplicaOptions, ReplicaStatus } from './contract.ts';
 import { dispatch } from './dispatch.ts';
-import { Events } from './events.ts';
+import { type ChangeListener, Events } from './events.ts';
 import type { Expected } from './links/hello-exchange.ts';
 import type { Horizon } from './members/horizon.ts';
 import type { IndexSets } from './data/index-sets.ts';
@@ -66,7 +66,7 @@ export class Replica implements ReplicaCore {
   readonly identity: Identity;
   readonly indexSets: IndexSets;
   /** They are called during each change to a record, and must neither read nor write. */
-  readonly changeListeners: Set<(path: Path) => void>;
+  readonly changeListeners: Set<ChangeListener>;
   readonly removals: Removals;
   readonly rules: Rules | undefined;
   readonly refusals: RefusalInbox | null;

@@ -16,7 +16,8 @@ import { keyPrefixOf, type Path } from '../../../crdts/encoding/path.ts';
 import { hasLiveEntry } from '../../../crdts/records/record.ts';
 import type { Edit } from '../../../crdts/records/records.ts';
 import { removeRecord, setRegister } from '../../../crdts/types/register.ts';
-import { RECEIPT_MS, receiptPathOf, type SourceRecord } from './plan.ts';
+import { RECEIPT_MS } from './delete-notes.ts';
+import { receiptPathOf, type SourceRecord } from './plan.ts';
 
 /** Returns 0 if the key has no deadline. */
 const deadlineMsOf = (host: Host<unknown>, key: Path): number =>

@@ -9,7 +9,8 @@
  * Invariants: a delete removes only dots that were copied, or that the caller chose to drop. A write that this member has
  * not seen is concurrent with the delete, and survives for a later move.
  *
- * The stocks of a step move before its other records (stocks.ts).
+ * The stocks of a step move before its other records (stocks.ts). After the last record, further steps carry the deletes that
+ * have arrived since an earlier move (late-deletes.ts).
  */
 import { randomUUID } from 'node:crypto';
 import type { Dot } from '../../../crdts/causality/dot.ts';
@@ -28,7 +29,6 @@ import {
 } from '../../../crdts/encoding/path.ts';
 import type { Entry } from '../../../crdts/records/record.ts';
 import { isStockFlag } from '../../../crdts/stocks/stock-records.ts';
-import { resetCounter } from '../../../crdts/types/counter.ts';
 import { registerConflicts, registerValue, removeRecord, setRegister } from '../../../crdts/types/register.ts';
 import { descriptionIn, descriptionsAmong, type FileDescription } from '../../core/protocol/files.ts';
 import { MOVE_NOTES } from '../../core/replica/data/expiry.ts';
@@ -39,6 +39,8 @@ import type { Node } from '../node/node.ts';
 import type { ReplicatedOptions } from '../node/write.ts';
 import { isFileItem } from '../../core/replica/data/exported-item.ts';
 import { DeadlineMoves } from './deadlines.ts';
+import { type DeleteNote, movedAway, notesUnder, registration } from './delete-notes.ts';
+import { planDelete } from './late-deletes.ts';
 import { type ConflictOptions, dotsOf, expireReceipt, type Plan, planOf, type SourceRecord } from './plan.ts';
 import { type StockHosts, StockMove, withAllShares } from './stocks.ts';
 
@@ -60,6 +62,8 @@ export interface MoveOptions extends ConflictOptions, WaitOptions {
   readonly keepsPrefix?: boolean | undefined;
   /** The target has write rules, and the caller wants no records to bypass them. A step without records still succeeds. */
   readonly refusesRecords: boolean;
+  /** A rule cannot validate the delete of a record that has gone, so a late delete is then carried only with `prefer`. */
+  readonly hasRules: boolean;
   /** The `next` of the previous step. */
   readonly after?: string | undefined;
 }
@@ -69,12 +73,12 @@ export interface LeftRecord {
   readonly key: string;
   readonly fields?: readonly string[];
   readonly type: string;
-  /** The target has another value; the file's contents are missing; or it was written during the move. */
-  readonly reason: 'conflict' | 'no-contents' | 'changed';
+  /** The target has another value; the file's contents are missing; it was written during the move; or its late delete needs `prefer`. */
+  readonly reason: 'conflict' | 'no-contents' | 'changed' | 'unvalidated-delete';
 }
 
 export interface MoveStep {
-  /** The records that were deleted from the source. */
+  /** The records that were deleted from the source, and the late deletes that were carried. */
   readonly moved: number;
   /** How many of them describe files. */
   readonly files: number;
@@ -89,6 +93,9 @@ const STEP_BYTES = 2 ** 20;
 const SPLIT_FACTOR = 4;
 /** A step also ends with the file that reaches this size. */
 const STEP_FILE_BYTES = 8 * 2 ** 20;
+
+/** Follows the prefix in the cursor of the steps that carry deletes. It sorts after every key, so older releases end there. */
+const DELETES = '\xff';
 
 const EVERYTHING = { start: SYSTEM, end: '\xff' };
 
@@ -105,14 +112,18 @@ export async function moveStep(source: Side, target: Side, options: MoveOptions)
     end: endOfPrefix(start),
   };
   if (!range.start.startsWith(start)) throw new HearsayError('InvalidCursor', 'The cursor is not of this prefix.');
+  if (range.start.startsWith(start + DELETES))
+    return carryDeletes(source, target, range.start.slice(start.length + DELETES.length), options);
   await source.node.quorum.pull(range, quorum);
-  const { records, next } = readStep(engineOf(source), range.start, options);
+  const { records, next = cursorOf(start + DELETES) } = readStep(engineOf(source), range.start, options);
   const [first] = records;
   if (first === undefined) return { moved: 0, files: 0, left: [], next };
   if (options.refusesRecords) {
     const reason = 'The members have write rules, but neither rules nor quotas validate the records of a move.';
     throw new HearsayError('WriteRefused', reason, { key: parsePath(first.path).key, reason });
   }
+  const registering = registration(start, (path) => source.records.entries(path), Date.now());
+  if (registering.length > 0) await source.node.write(registering);
   await target.node.quorum.pull(EVERYTHING, quorum);
 
   const deadlines = new DeadlineMoves(options.hosts, (edits) => target.node.write(edits));
@@ -138,6 +149,65 @@ export async function moveStep(source: Side, target: Side, options: MoveOptions)
   };
 }
 
+/** `after` is the end of the path of the first note to read. */
+async function carryDeletes(source: Side, target: Side, after: string, options: MoveOptions): Promise<MoveStep> {
+  const { prefix, keepsPrefix, prefer, hasRules, timeoutMs, signal } = options;
+  const quorum = { copies: 'quorum', timeoutMs, signal } as const;
+  const start = keysPrefix(prefix);
+  const notes = notesUnder(start);
+  const range = { start: notes + after, end: endOfPrefix(notes) };
+  await source.node.quorum.pull(range, quorum);
+  const page: { readonly at: Path; readonly note: DeleteNote; readonly targetPath: Path }[] = [];
+  let next: string | null = null;
+  for (const [at, entries] of source.records.scan(range.start, range.end)) {
+    if (page.length === STEP_DOTS) {
+      next = cursorOf(start + DELETES + at.slice(notes.length));
+      break;
+    }
+    const note = registerValue(entries, Date.now()) as DeleteNote | undefined;
+    if (note !== undefined) page.push({ at, note, targetPath: targetPathOf(note[0], start, keepsPrefix) });
+  }
+  if (page.length === 0) return { moved: 0, files: 0, left: [], next };
+  await target.node.quorum.pull(EVERYTHING, quorum);
+
+  const [left, done] = [new Map<Path, LeftRecord>(), [] as Path[]];
+  let moved = 0;
+  const planOfNote = (late: (typeof page)[number]) =>
+    planDelete(late, readerOf(engineOf(source)), readerOf(engineOf(target)), Date.now());
+  const carry = async (): Promise<void> => {
+    for (const late of page) {
+      const edits = planOfNote(late);
+      if (edits === null) continue;
+      if (edits.length > 0 && hasRules && prefer === undefined) {
+        left.set(late.note[0], leftRecordOf(late.note[0], 'unvalidated-delete'));
+        continue;
+      }
+      done.push(late.at);
+      if (edits.length === 0 || (hasRules && prefer === 'target')) continue;
+      // Each is written at once, because the next note may be of the same record.
+      void target.node.write(edits);
+      moved++;
+    }
+    await target.node.flush();
+  };
+  const changesCounter = page.some((late) => typeOf(late.targetPath) === 'counter' && planOfNote(late)?.length);
+  await (changesCounter ? alone(target, options, carry) : carry());
+  await target.replicated(quorum);
+  if (done.length > 0) await source.node.write(done.map(removeRecord));
+  return { moved, files: 0, left: [...left.values()], next };
+}
+
+const cursorOf = (path: Path): string => Buffer.from(path, 'latin1').toString('base64url');
+
+const targetPathOf = (path: Path, start: Path, keepsPrefix = false): Path =>
+  keepsPrefix ? path : keysPrefix('') + path.slice(start.length);
+
+function leftRecordOf(path: Path, reason: LeftRecord['reason']): LeftRecord {
+  const { key, fields: names, type } = parsePath(path);
+  const fields = isStockFlag(path) ? names.slice(0, -1) : names;
+  return { key, ...(fields.length > 0 && { fields }), type: isStockFlag(path) ? 'stock' : type, reason };
+}
+
 const engineOf = ({ node }: Side): Engine => node.subject().engine;
 
 /** Hides what a large delete has yet to remove. Use it within one turn. */
@@ -150,7 +220,7 @@ function readStep(
   engine: Engine,
   from: Path,
   { prefix, keepsPrefix }: MoveOptions,
-): { records: SourceRecord[]; next: string | null } {
+): { records: SourceRecord[]; next?: string } {
   const [start, removed, nowMs] = [keysPrefix(prefix), new PendingRemovals(engine), Date.now()];
   const records: SourceRecord[] = [];
   let [dotCount, bytes, fileBytes] = [0, 0, 0];
@@ -158,8 +228,7 @@ function readStep(
   const isCopied = copyFilter(readerOf(engine), nowMs);
   for (const [path, row] of engine.records(from, endOfPrefix(start))) {
     const load = Math.max(dotCount / STEP_DOTS, bytes / STEP_BYTES, fileBytes / STEP_FILE_BYTES);
-    if (load >= (path.startsWith(lastKey) ? SPLIT_FACTOR : 1))
-      return { records, next: Buffer.from(path, 'latin1').toString('base64url') };
+    if (load >= (path.startsWith(lastKey) ? SPLIT_FACTOR : 1)) return { records, next: cursorOf(path) };
     lastKey = keyPrefixOf(path);
     const entries = removed.seen(path, row.entries);
     dotCount += Math.max(1, entries.length);
@@ -169,7 +238,7 @@ function readStep(
       item.type === 'register' && item.fields.length === 0 ? registerConflicts(entries, nowMs) : [];
     const losers = descriptionsAmong(others.filter((other) => isFileItem({ ...item, value: other })));
     const file = isFileItem({ ...item, value }) ? descriptionIn(value) : undefined;
-    const targetPath = keepsPrefix ? path : keysPrefix('') + path.slice(start.length);
+    const targetPath = targetPathOf(path, start, keepsPrefix);
     // A store may reuse the memory of what it has returned.
     records.push({
       path,
@@ -181,7 +250,7 @@ function readStep(
     for (const { body } of entries) bytes += path.length + body.length;
     for (const each of [file, ...losers]) fileBytes += each?.size ?? 0;
   }
-  return { records, next: null };
+  return { records };
 }
 
 class Step {
@@ -301,18 +370,13 @@ class Step {
       dotsOf(engine.read(path).entries) === dotsOf(entries);
     for (const record of copied) if (!isUnchanged(record)) this.#left.set(record, 'changed');
     const unchanged = copied.filter((record) => !this.#left.has(record));
-    // A remove-wins type gets a tombstone too, because its own removal would win over a concurrent write.
-    const edits = unchanged.map(({ path }) => (typeOf(path) === 'counter' ? resetCounter(path) : removeRecord(path)));
+    const edits = unchanged.map(({ path }) => movedAway(path));
     if (edits.length > 0) await this.#source.node.write(edits);
     return unchanged;
   }
 
   left(): LeftRecord[] {
-    return Array.from(this.#left, ([{ path }, reason]) => {
-      const { key, fields: names, type } = parsePath(path);
-      const fields = isStockFlag(path) ? names.slice(0, -1) : names;
-      return { key, ...(fields.length > 0 && { fields }), type: isStockFlag(path) ? 'stock' : type, reason };
-    });
+    return Array.from(this.#left, ([{ path }, reason]) => leftRecordOf(path, reason));
   }
 }
 

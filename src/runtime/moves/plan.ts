@@ -16,28 +16,30 @@
  * A copy keeps its rank (crdts/causality/timestamp.ts). A default gives way to any value on the other side, without a
  * conflict.
  */
-import { toByteString, Writer } from '../../../crdts/encoding/bytes.ts';
+import { toByteString } from '../../../crdts/encoding/bytes.ts';
 import { documentsAt } from '../../../crdts/documents/chunk-path.ts';
 import type { Edit } from '../../../crdts/engine/engine.ts';
 import { type Path, typeOf } from '../../../crdts/encoding/path.ts';
 import { type Entry, expiryOf, ofKind, TOMBSTONE } from '../../../crdts/records/record.ts';
+import { isUndoTombstone } from '../../../crdts/types/counter-undo.ts';
+import { chainKey, greatest } from '../../../crdts/types/chains.ts';
 import {
   addToCounter,
   type Chain,
   chainOf,
   counterValue,
   isCounterPresent,
+  markOf,
   readMark,
+  valueIgnoringSpans,
 } from '../../../crdts/types/counter.ts';
-import { registerConflicts, registerValue, rivals, setRegister } from '../../../crdts/types/register.ts';
+import { registerConflicts, registerValue, removeRecord, rivals, setRegister } from '../../../crdts/types/register.ts';
 import { DEFAULT, isEntered, rankOf, wallMsOf } from '../../../crdts/causality/timestamp.ts';
 import type { FileDescription } from '../../core/protocol/files.ts';
 import { MOVE_NOTES } from '../../core/replica/data/expiry.ts';
 import { fileIn, hashOf } from '../files/records.ts';
 import { additionsOf } from '../../core/replica/data/import-items.ts';
-
-/** As long as the longest user token, so it covers most devices that were offline during the move. */
-export const RECEIPT_MS = 30 * 24 * 3_600_000;
+import { isOfMove, RECEIPT_MS } from './delete-notes.ts';
 
 export interface SourceRecord {
   readonly path: Path;
@@ -65,9 +67,18 @@ export interface Plan {
   readonly needsAllHolders: boolean;
 }
 
-type Read = (path: Path) => readonly Entry[];
+export type Read = (path: Path) => readonly Entry[];
 
 export const receiptPathOf = (path: Path, targetPath: Path): Path => `${MOVE_NOTES}r${digestOf([path, targetPath])}`;
+
+/** Beside a counter's receipt: the part of its totals that the target does not count, because the source has reset it. */
+export const resetsPathOf = (receiptPath: Path): Path => `${receiptPath}z`;
+
+/** Beside a counter's receipt, from its first copy until the move has deleted it from the source. */
+export const unfinishedPathOf = (receiptPath: Path): Path => `${receiptPath}u`;
+
+export const chainsAt = (read: Read, path: Path): Chain[] =>
+  (registerConflicts(read(path), 0) as Uint8Array[]).flatMap(readMark);
 
 /** `read` reads the target. Returns null for a conflict. */
 export function planOf(record: SourceRecord, read: Read, options: ConflictOptions, nowMs: number): Plan | null {
@@ -83,37 +94,35 @@ function counterPlan(record: SourceRecord, read: Read, receiptPath: Path, option
   const receipts = registerConflicts(read(receiptPath), 0) as Uint8Array[];
   const asResets = receipts.map((body): Entry => ({ ...(entries[0] as Entry), kind: TOMBSTONE, body }));
   const target = read(targetPath);
-  let amount = counterValue([...entries, ...asResets]);
-  if (receipts.length === 0 && isCounterPresent(target) && options.addsCounters !== true) {
+  // A late undo counts in full. A receipt looks like a reset of what it undoes, but the target still has that.
+  let amount = receipts.length === 0 ? counterValue(entries) : valueIgnoringSpans([...entries, ...asResets]);
+  const isContested = receipts.length === 0 && isCounterPresent(target) && options.addsCounters !== true;
+  if (isContested) {
     if (options.prefer === undefined) return null;
     amount = options.prefer === 'source' ? amount - counterValue(target) : 0n;
   }
   const additions = amount === 0n && receipts.length > 0 ? [] : additionsOf(amount);
-  const receipt = encodeChains([...receipts.flatMap(readMark), ...ofKind(entries, 'live').map(chainOf)]);
-  return {
-    edits: [...additions.map((each) => addToCounter(targetPath, each)), setRegister(receiptPath, receipt, 0)],
-    isCopied: true,
-    needsAllHolders: true,
-  };
+  const [moved, chains] = [receipts.flatMap(readMark), ofKind(entries, 'live').map(chainOf)];
+  const edits = [
+    ...additions.map((each) => addToCounter(targetPath, each)),
+    setChains(receiptPath, [...moved, ...chains]),
+  ];
+  const marks = ofKind(entries, TOMBSTONE).flatMap((entry) =>
+    isOfMove(entry) || isUndoTombstone(entry) ? [] : readMark(entry.body),
+  );
+  const known = greatest(moved);
+  const uncounted =
+    isContested && options.prefer === 'target' ? chains : marks.filter((each) => !known.has(chainKey(each)));
+  const resetsPath = resetsPathOf(receiptPath);
+  if (uncounted.length > 0) edits.push(setChains(resetsPath, [...chainsAt(read, resetsPath), ...uncounted]));
+  if (receipts.length === 0) edits.push(setRegister(unfinishedPathOf(receiptPath), true, 0));
+  return { edits, isCopied: true, needsAllHolders: true };
 }
 
-/** Returns what `readMark` reads: each chain once, with its greatest totals. */
-function encodeChains(chains: readonly Chain[]): Uint8Array {
-  const greatest = new Map<string, Chain>();
-  for (const chain of chains) {
-    const { plus, minus } = greatest.get(chain.actor + chain.begin) ?? chain;
-    const totals = { plus: Math.max(plus, chain.plus), minus: Math.max(minus, chain.minus) };
-    greatest.set(chain.actor + chain.begin, { ...chain, ...totals });
-  }
-  const writer = new Writer();
-  for (const { actor, begin, plus, minus } of greatest.values()) {
-    writer.byteString(actor);
-    for (const number of [begin, plus, minus]) writer.varint(number);
-  }
-  return writer.finish();
-}
+const setChains = (path: Path, chains: readonly Chain[]): Edit =>
+  setRegister(path, markOf(greatest(chains).values()), 0);
 
-type Receipt = readonly [dots: string, state: string, time: number];
+export type Receipt = readonly [dots: string, state: string, time: number];
 
 function valuePlan(
   record: SourceRecord,
@@ -174,8 +183,8 @@ function valuePlan(
 
 /** Returns the edits that let the receipt expire. Call it once a quorum of the source has the record's delete. */
 export function expireReceipt({ path, targetPath, entries }: SourceRecord, read: Read, nowMs: number): Edit[] {
-  if (typeOf(path) === 'counter') return [];
   const receiptPath = receiptPathOf(path, targetPath);
+  if (typeOf(path) === 'counter') return [removeRecord(unfinishedPathOf(receiptPath))];
   const stored = read(receiptPath);
   const receipt = registerValue(stored, nowMs) as Receipt | undefined;
   // A receipt of other dots may belong to another holder's move, which has yet to delete them.
@@ -206,7 +215,7 @@ export const dotsOf = (entries: readonly Entry[]): string =>
   );
 
 /** Identifies values and their expiry times, whoever wrote them. */
-const stateOf = (versions: readonly Entry[]): string =>
+export const stateOf = (versions: readonly Entry[]): string =>
   digestOf(
     [...new Set(versions.map(({ body, expires }) => `${hashOf(body).toString('base64')}${expires}`))].toSorted(),
   );

@@ -24,7 +24,7 @@ const LEFT_RECORD = object({
   key: TEXT,
   'fields?': list(TEXT),
   type: TEXT,
-  reason: oneOf('conflict', 'no-contents', 'changed'),
+  reason: oneOf('conflict', 'no-contents', 'changed', 'unvalidated-delete'),
 });
 
 /** routes.ts mounts it only under `/v1/spaces/{name}`, so a call always has a space. */
@@ -84,6 +84,7 @@ async function runMoveStep({ store: target, space, context, body, query, signal 
     hosts: hostsOf(source, target, space as string),
     // A move bypasses write rules. The step throws only once it finds a record, so a finished move can be repeated.
     refusesRecords: stopsAtRules && context.hasRules,
+    hasRules: context.hasRules,
     timeoutMs: query.number('timeoutMs'),
     signal: signal(),
   };

@@ -13,6 +13,7 @@ import { summarize } from '../../../core/spaces/summary.ts';
 import type { Storage } from '../../../platform/storage/contract.ts';
 import type { ObservedSpaces } from '../../../platform/telemetry/metrics/observed.ts';
 import { check, checkNames, isCount, isText } from '../../../platform/system/checks.ts';
+import { noteLateDeletes } from '../../../runtime/moves/delete-notes.ts';
 import { checkInCluster } from '../../../runtime/node/departure.ts';
 import type { OpenOptions } from '../../../runtime/options/options.ts';
 import { CHANGES_QUERY } from '../../../core/protocol/space-changes.ts';
@@ -110,6 +111,7 @@ export function memberSpaces(space: LocalSpace, parts: SpacesParts): MemberSpace
       );
   };
   node.addGuard(() => checkInCluster(identity));
+  noteLateDeletes(space.replica, node, config.logger);
   const tally = new StockTally(node);
   const setting: CopySetting = {
     ...parts,

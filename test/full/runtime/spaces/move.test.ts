@@ -12,7 +12,7 @@ import { undoHistory } from '../../../../src/app/live/index.ts';
 import { hostOf } from '../../../../crdts/handles/host-owner.ts';
 import { MOVE_NOTES } from '../../../../src/core/replica/data/expiry.ts';
 import type { ExportedItem, Store } from '../../../../src/index.ts';
-import { RECEIPT_MS } from '../../../../src/runtime/moves/plan.ts';
+import { RECEIPT_MS } from '../../../../src/runtime/moves/delete-notes.ts';
 import { collect } from '../../../support/collect.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { contentsOf, digested, digestOf, digestOfBlob } from '../../../support/features/files.ts';
