@@ -12,7 +12,7 @@ import { ownerTokenAt } from '../../../support/api/owner.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { run } from '../../../support/processes/cli-process.ts';
 import { startProvider } from '../../../support/servers/oidc-provider.ts';
-import { afterEachTidy, later, openStore } from '../../../support/stores.ts';
+import { afterEachTidy, later, openStore, temporaryDir } from '../../../support/stores.ts';
 
 afterEachTidy();
 
@@ -35,7 +35,8 @@ async function listening(server: Server) {
 
 async function tapped(options: OpenOptions = {}) {
   const key = generateKey();
-  const member = await openStore({ storage: 'memory', key, alone: true, listen: { port: 0 }, ...options });
+  const storage = options.dir === undefined ? ({ storage: 'memory' } as const) : {};
+  const member = await openStore({ ...storage, key, alone: true, listen: { port: 0 }, ...options });
   const tap = await listening(
     createServer({ noDelay: true }, (near) => {
       const far = connect({ port: member.port as number, host: '127.0.0.1', noDelay: true });
@@ -143,7 +144,7 @@ test('a token is refused with the code and status of plain HTTP', async () => {
 });
 
 test('a token works until its cluster key is retired, and its exchange shows nothing', async () => {
-  const { client, tap } = await tapped();
+  const { client, tap } = await tapped({ dir: temporaryDir() });
   await client.request('POST', '/v1/cluster-key/rotate', { body: {} });
   const { json } = await client.request<{ token: string }>('POST', '/v1/token-exchange', { body: {} });
   const renewed = new Client(tap.url, { token: json.token });
