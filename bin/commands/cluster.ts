@@ -207,7 +207,7 @@ export async function removeMember(argument: string, { json, force, yes, ...opti
   const client = connect(options);
   const status = await client.status();
   const { node, name, isSelf } = memberOf(status.members, argument);
-  const alone = status.spaces?.members.find((member) => member.node === node)?.alone ?? 0;
+  const { alone = 0, isReachable = true } = status.spaces?.members.find((member) => member.node === node) ?? {};
   if (alone > 0 && !isSelf) {
     if (!json)
       note(
@@ -216,7 +216,7 @@ export async function removeMember(argument: string, { json, force, yes, ...opti
       );
     if (!yes) await confirm('Removing the last reachable holder of slots', 'remove');
   }
-  const answer = await client.removeMember(node, { isForced: force });
+  const answer = await client.removeMember(node, { isForced: force || (alone > 0 && !isReachable) || undefined });
   if (json) return printJson(answer);
   note(
     `Removed ${oneLine(name)} (${node}). Writes that only it had are lost to the cluster unless it starts with --rejoin.`,

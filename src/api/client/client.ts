@@ -241,7 +241,7 @@ export class Client extends RemoteSpace {
     return this.#ask('GET', '/v1/topology', { signal });
   }
 
-  /** Removes a member permanently, by id. `isForced` allows removing a connected member. */
+  /** Removes a member permanently, by id. `isForced` allows removing a connected member, or the last holder of spaces. */
   removeMember(
     node: string,
     { isForced, signal }: CallOptions & { readonly isForced?: boolean | undefined } = {},

@@ -270,7 +270,7 @@ class LocalStore implements StoreBackend {
   async remove(id: string, { isForced = false, isReplaced }: Removal): Promise<void> {
     const { features, node } = this.space;
     this.space.checkOpen();
-    for (const feature of features) feature.checkRemoval?.(id);
+    for (const feature of features) feature.checkRemoval?.(id, isForced);
     node.disk.checkRoom();
     node.checkGuards();
     node.change((replica, at) => replica.admin.remove(id, isForced, at, isReplaced));

@@ -46,6 +46,7 @@ import { type MemberFeeds, memberFeeds } from './features/feeds.ts';
 import { memberFiles } from './features/files.ts';
 import { handOverShares } from './features/hand-over.ts';
 import { memberRecovery } from './features/recovery.ts';
+import { lastHolderGuard } from './features/last-holder.ts';
 import { lastSync } from './features/last-sync.ts';
 import { splitOidc, startExchange } from './features/oidc.ts';
 import type { runAgreement } from './features/running-agreement.ts';
@@ -235,6 +236,7 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
       const { callsIn } = agreement;
       const parts = { platform, limits, rights, files, preloaded, retention, callsIn, peers: () => peers.status() };
       const spaces: MemberSpacesFeature = memberSpaces(space, { ...parts, trash });
+      space.attach(lastHolderGuard(spaces));
       const recovery = memberRecovery(space, randomBytes);
       space.attach(recovery);
       features = member = {

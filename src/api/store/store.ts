@@ -245,10 +245,10 @@ export class Store extends SpaceApi {
   /**
    * Permanently removes the node with this id from the cluster. The node stops counting as a member and is refused
    * until it returns under a new id (option `rejoin`). Data that only that node had is lost. Set `isForced` to remove a
-   * node that is connected.
+   * node that is connected, or that is the last reachable holder of some spaces.
    *
    * Resolves when the removal is durable locally. Throws `MemberUnknown`, `MemberAlive`, `RemoveSelf`, `StorageClosed`,
-   * or `AgreementRefused` for a voter that the other voters can still replace.
+   * `SpacesRefused` for such a holder, or `AgreementRefused` for a voter that the other voters can still replace.
    */
   remove(node: string, options: { readonly isForced?: boolean } = {}): Promise<void> {
     return this.#backend.remove(node, options);

@@ -318,9 +318,14 @@ export const CLUSTER_ROUTES: readonly Route[] = [
     path: '/v1/members/{node}',
     summary: 'Remove a member permanently',
     needs: 'admin',
-    query: { force: { schema: BOOLEAN, description: 'Remove the member even if it is connected.' } },
+    query: {
+      force: {
+        schema: BOOLEAN,
+        description: 'Remove the member even if it is connected, or the last reachable holder of spaces.',
+      },
+    },
     answer: json(object({ node: ID, status: oneOf('removed') })),
-    codes: ['AgreementRefused', 'MemberAlive', 'MemberUnknown', 'RemoveSelf', 'StorageReadOnly'],
+    codes: ['AgreementRefused', 'MemberAlive', 'MemberUnknown', 'RemoveSelf', 'SpacesRefused', 'StorageReadOnly'],
     handle: removeMember,
   },
   {

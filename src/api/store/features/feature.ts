@@ -40,7 +40,7 @@ export interface Feature {
   /** Returns the server for an incoming connection, if the URL of its request asks for this feature. */
   serverFor?(url: string | undefined): { accept(connection: Connection): void } | undefined;
   /** Throws if `node` must not be removed from the cluster. */
-  checkRemoval?(node: string): void;
+  checkRemoval?(node: string, isForced: boolean): void;
   /** Throws if this node cannot leave. Called before any feature begins to leave. */
   checkLeave?(): void;
   /** Hands over this node's duties, and then calls `next` with the time that remains. Undefined if it has none. */

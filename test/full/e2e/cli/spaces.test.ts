@@ -88,6 +88,7 @@ test('a stuck hand-over is reported and cancelled, and finishes once the lost me
   const registerOn = (store: Store) => new Client(urlOf(store)).space(name).register('k');
   await registerOn(ann).set('kept');
   const lost = cem.spaces.placement().members.find(({ node }) => node === cem.status().node)?.ready;
+  const cemId = cem.status().node;
   await cem.close();
 
   const stuck = await script(ann, ['leave --timeout 500ms', 'members remove m2 --force', 'status']);
@@ -97,7 +98,9 @@ test('a stuck hand-over is reported and cancelled, and finishes once the lost me
   expect(stuck.out).toContain(`note      Quorum requests fail in ${lost} slots, because of unreachable holders: m2.`);
   expect(await bob.metrics()).toContain(`\nhearsay_placement_unavailable_slots ${lost}\n`);
 
-  const left = await script(ann, ['members remove m2 --force --yes', 'placement --wait', 'leave']);
+  await expect(new Client(urlOf(bob)).removeMember(cemId)).rejects.toMatchObject({ code: 'SpacesRefused' });
+
+  const left = await script(ann, ['members remove m2 --yes', 'placement --wait', 'leave']);
   expect([left.code, left.err]).toEqual([0, expect.stringContaining('The node has left the cluster')]);
   expect(left.out).toMatch(/^placement settled$/m);
   expect(await registerOn(bob).get()).toBe('kept');
