@@ -1,6 +1,6 @@
 /** The spaces feature of a member: `store.space` and `store.spaces`. src/runtime/spaces/ and space-copy.ts have the parts. */
 import { HearsayError } from '../../../../crdts/errors/error.ts';
-import { noteSpaceReturn } from './recovery.ts';
+import { noteKeeping, noteSpaceReturn } from './recovery.ts';
 import { windowIn } from '../../../core/cluster/recovery-window.ts';
 import { isRevoked } from '../../../core/cluster/revocations.ts';
 import { deviceNameOfToken } from '../../../core/cluster/tokens.ts';
@@ -137,6 +137,7 @@ export function memberSpaces(space: LocalSpace, parts: SpacesParts): MemberSpace
       deviceNameOf: (token) => deviceNameOfToken(engine, token),
       recoveryWindow: () => windowIn(engine),
       deviceReturned: (window, device) => queueMicrotask(() => noteSpaceReturn(space, window, device)),
+      deviceKeeps: (attempt, isKeeping) => queueMicrotask(() => noteKeeping(space, attempt, isKeeping)),
       isTrusted: (peer) => !member.running.isSuspected(peer),
       isConnected: (peer) => member.running.isConnected(peer),
     },

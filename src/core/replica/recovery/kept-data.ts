@@ -100,7 +100,8 @@ export class KeptData {
     const unindexed = this.#core.confirmed()?.replacedDots.intersect(lacking) ?? new Clock();
     lacking.forEach((actor, from, to) => identity.isOwn(actor) && unindexed.add(actor, from, to));
     if (!unindexed.isEmpty) return firstOf(unindexed);
-    for (let rest = unsearched.intersect(lacking); !rest.isEmpty; ) {
+    const rest = unsearched.intersect(lacking);
+    while (!rest.isEmpty) {
       const before = rest.clone();
       const held = engine.walk(rest, SAMPLE_DOTS).filter(({ path }) => path[0] !== SYSTEM);
       if (held.length > 0) return clockOf(held);
