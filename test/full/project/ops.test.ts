@@ -41,7 +41,7 @@ async function checkProbes(commands: readonly (readonly string[])[]): Promise<vo
   expect(commands.map(([program]) => program)).toEqual(commands.map(() => 'hearsay'));
   const pairs = hasTool('openssl') ? [certify(join(directory, 'probed'), 90)] : [];
   for (const flags of [[], ...pairs.map(({ cert, key }) => ['--tls-cert', cert, '--tls-key', key])]) {
-    const node = await startNode(['--dir', join(directory, 'probed'), ...flags]);
+    const node = await startNode(['--dir', join(directory, `probed-${flags.length}`), ...flags]);
     onTestFinished(async () => void (await node.stop()));
     const env = { HEARSAY_URL: `http://127.0.0.1:${node.port}` };
     for (const command of commands) expect(await run(command.slice(1), { env })).toMatchObject({ code: 0 });

@@ -9,6 +9,8 @@
  * Opening a space stores nothing, so a request that only reads never creates one.
  */
 import { HearsayError } from '../../../../crdts/errors/error.ts';
+import { hostOf } from '../../../../crdts/handles/host-owner.ts';
+import type { Replica } from '../../../core/replica/replica.ts';
 import type { SpaceUser } from '../../../runtime/spaces/open-spaces.ts';
 import type { ApiSpaces } from '../../types/api-spaces.ts';
 import { type Answer, isWrite, type Route } from '../route.ts';
@@ -36,7 +38,7 @@ export class NotRun extends HearsayError {
 
 export async function answerInSpace(request: SpaceRequest): Promise<Answer> {
   const { spaces, space, isForwarded } = request;
-  if (isForwarded && !isServing(spaces, space, ['SpaceDeleted'])) throw new NotRun();
+  if (isForwarded && (!isServing(spaces, space, ['SpaceDeleted']) || lacksRulesFor(request))) throw new NotRun();
   const { isHere, nodes } = spaces.route(space);
   if (isHere) return answerHere(request, false);
   const answer = await forward(request, nodes);
@@ -47,6 +49,11 @@ export async function answerInSpace(request: SpaceRequest): Promise<Answer> {
   const others = now.nodes.filter((node) => !nodes.includes(node));
   return (await forward(request, others)) ?? storeHint(request);
 }
+
+/** Another holder may have the cluster's write rules. */
+const lacksRulesFor = ({ route, call }: SpaceRequest): boolean =>
+  route.needs === 'write' &&
+  (hostOf(call.store).context?.observed as Replica | undefined)?.rules?.evaluator.lacksRules === true;
 
 /**
  * A guest copy cannot replace or remove what it has not seen. A write rule or a quota would check the write against an

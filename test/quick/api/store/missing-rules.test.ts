@@ -87,6 +87,19 @@ test('a running member stops taking writes when its cluster gets rules, until th
   expect(await set()).toBe('+OK\r\n');
 });
 
+test('a forwarded write passes over a holder without the rules', async () => {
+  const ruled = await member({ validate, alone: true });
+  const others = [await member({ join: [urlOf(ruled)] }), await member({ validate, join: [urlOf(ruled)] })];
+  await until(() => ruled.status().members.filter(({ status }) => status === 'up').length === 3);
+  await ruled.spaces.enable({ copies: 2 });
+  await Promise.all(others.map((each) => until(() => each.spaces.copies === 2)));
+  const client = new Client(urlOf(ruled), {
+    token: issueToken(key, { user: 'bob', spaces: [{ prefix: 'team:', mode: 'write' }] }),
+  });
+  for (let i = 0; i < 24; i++)
+    await expect(client.space(`team:${i}`).register('a').set('bad')).rejects.toMatchObject({ code: 'WriteRefused' });
+});
+
 test('a restored member knows that its cluster has rules', async () => {
   const [file, dir] = [join(temporaryDir(), 'backup'), join(temporaryDir(), 'restored')];
   const lost = await member({ validate, alone: true });
