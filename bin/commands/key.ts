@@ -150,7 +150,7 @@ export interface ReplaceOptions extends NodeOptions {
   readonly dir?: string;
 }
 
-/** The key goes through the data directory. Over HTTP, any local user or `admin` token could choose it and become a member. */
+/** The key goes through the data directory. Over HTTP, any `admin` token could choose it and become a member. */
 export async function replaceKey(file: string | undefined, { json, dir, ...options }: ReplaceOptions): Promise<void> {
   const client = connect(options);
   const home = dir ?? (await directoryOf(client));

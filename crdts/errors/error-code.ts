@@ -302,8 +302,8 @@ export type ErrorCode =
   /** The token list has 10,000 entries. Remedy: Create tokens with an expiry. */
   | 'TooManyTokens'
   /**
-   * A request without a token came from another machine, through a proxy, or from a page of another origin.
-   * Remedy: Send a token.
+   * A request had no token. The node has a cluster key, or the request came through a proxy or from a page of another origin.
+   * Remedy: Send a token, or run the command as the node's user or as root.
    */
   | 'TokenRequired'
   /**
@@ -312,7 +312,7 @@ export type ErrorCode =
    * Remedy: Check the token.
    */
   | 'TokenRefused'
-  /** The request used a name other than `localhost` or the node's address. Remedy: Use one of those, or a token. */
+  /** A request to a node without a key used a name other than `localhost` or the node's address. Remedy: Use one of those. */
   | 'ForeignHost'
   /** The page's origin is not allowed. Remedy: Allow it with `--cors`. */
   | 'ForeignPage'

@@ -79,7 +79,7 @@ export type ClientTokenFunction = () => string | null | PromiseLike<string | nul
 export interface SenderOptions {
   /**
    * A token (`ht1_…`), the JWT of a sign-in provider, or a function that returns either. The function is called before the
-   * first request, and again when its token expires or is revoked. Not needed for a node on this machine.
+   * first request, and again when its token expires or is revoked. Not needed for a node without a cluster key.
    */
   readonly token?: string | ClientTokenFunction | undefined;
   /**

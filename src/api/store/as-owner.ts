@@ -11,7 +11,8 @@ const ORIGINS_MAX = 64;
 /**
  * Wraps `fetch` for the option `fetch` of a `Client`. If a node on this machine asks for a token, and this account can
  * read the node's data directory, requests get the owner's rights, as those of the `hearsay` command do. The URL must
- * have `localhost` or an IP address. A request that has its own token is left alone.
+ * have `localhost` or an IP address. A request that has its own token is left alone. A watch with
+ * `transport: 'websocket'` does not use `fetch`, and needs a token.
  *
  *     const client = new Client('http://127.0.0.1:7717', { fetch: asOwner(fetch) });
  */

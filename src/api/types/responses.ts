@@ -216,7 +216,7 @@ export interface Rights {
     readonly mode: 'read' | 'write';
     readonly keys?: readonly string[];
   }[];
-  /** Null if it sent no token. */
+  /** Null for the node's owner, and on a node without a key. */
   readonly token: { readonly id: string; readonly expiresMs: number | null } | null;
 }
 
