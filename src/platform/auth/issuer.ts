@@ -27,7 +27,10 @@ export function createToken(key: ClusterKey, wanted: Omit<TokenClaims, 'id'>, id
 export interface IssueOptions {
   /** The application's id of the user: 1–255 bytes of UTF-8, without control characters. It is not secret. */
   readonly user: string;
-  /** Key prefixes that the user may read. `read` and `write` together have up to 100. Default: none. */
+  /**
+   * Key prefixes that the user may read. One that ends with an id ends there: `user:1` covers that key, `user:1/…` and
+   * `user:1:…`, but not `user:10`. `read` and `write` together have up to 100. Default: none.
+   */
   readonly read?: readonly string[] | undefined;
   /** Key prefixes that the user may read and write. */
   readonly write?: readonly string[] | undefined;

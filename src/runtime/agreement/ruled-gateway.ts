@@ -6,21 +6,28 @@
  * That includes reading jobs, because a job is a message for the workers. Every call of a user passes here, from a leaf
  * or over HTTP. Callers check the token's prefixes.
  */
-import { HearsayError } from '../../../crdts/errors/error.ts';
+import { hasCode, HearsayError } from '../../../crdts/errors/error.ts';
 import { decodeValue } from '../../../crdts/types/register.ts';
-import type { AgreedRow, Operation, RowRange, ViewedRows } from '../../core/protocol/agreement.ts';
+import {
+  type AgreedRow,
+  type Answer,
+  type Operation,
+  type RowRange,
+  type ViewedRows,
+} from '../../core/protocol/agreement.ts';
 import type { AgreementCall } from '../../core/replica/rules/validation/rule.ts';
 import type { Gateway } from '../coordination/gateway.ts';
 
 type Action = AgreementCall['action'];
 
-/** Returns the reason to refuse the call, or null. */
+/** Returns the reason to refuse the call, or null. Throws `NotReady` if this member lacks the rules of its cluster. */
 type Check = (call: Pick<AgreementCall, 'action' | 'name' | 'value'>) => string | null;
 
 export function ruledGateway(gateway: Gateway, check: Check): Gateway {
   const refusalOfJobs = (name: string): string | null => check({ action: 'work', name, value: undefined });
   const isShown = ({ kind, name }: AgreedRow): boolean => kind !== 'job' || refusalOfJobs(name) === null;
   const shown = (view: ViewedRows): ViewedRows => {
+    // The rules are asked once for each name.
     const queues = new Map(view.rows.map((row) => [row.name, row]));
     const names = new Set([...queues.values()].filter(isShown).map(({ name }) => name));
     return { ...view, rows: view.rows.filter(({ name }) => names.has(name)) };
@@ -33,7 +40,7 @@ export function ruledGateway(gateway: Gateway, check: Check): Gateway {
     since: (signal) => gateway.since(signal),
     async submit(request, signal, user) {
       const refusal = refusalOf(request.operation, check);
-      if (refusal !== null) return { type: 'refused', ...refusal };
+      if (refusal !== null) return refusal;
       const answer = await gateway.submit(request, signal, user);
       // Adding a job with an id that is taken returns the job that has it.
       return answer.type === 'outcome' && answer.row !== null && !isShown(answer.row)
@@ -55,16 +62,23 @@ export function ruledGateway(gateway: Gateway, check: Check): Gateway {
   };
 }
 
-function refusalOf(operation: Operation, check: Check): { code: string; message: string } | null {
+function refusalOf(operation: Operation, check: Check): Answer | null {
   let value: AgreementCall['value'];
   try {
     if ('value' in operation && operation.value !== null) value = decodeValue(operation.value);
   } catch {
-    return { code: 'InvalidValue', message: 'The value is malformed.' };
+    return { type: 'refused', code: 'InvalidValue', message: 'The value is malformed.' };
   }
-  const reasons = actionsOf(operation).map((action) => check({ action, name: operation.name, value }));
-  const [message] = reasons;
-  return typeof message === 'string' && !reasons.includes(null) ? { code: 'NotPermitted', message } : null;
+  try {
+    const reasons = actionsOf(operation).map((action) => check({ action, name: operation.name, value }));
+    const [message] = reasons;
+    return typeof message === 'string' && !reasons.includes(null)
+      ? { type: 'refused', code: 'NotPermitted', message }
+      : null;
+  } catch (error) {
+    if (!hasCode(error, ['NotReady'])) throw error;
+    return { type: 'unavailable', reason: error.message };
+  }
 }
 
 /** The user needs one of these actions, if there are any. */

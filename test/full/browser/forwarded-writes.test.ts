@@ -563,10 +563,14 @@ test.each([{ write: ['b'] }, { read: ['a'], write: ['b'] }])(
     const [name, key] = [`orders ${++count}`, generateKey()];
     const before = { name, token: issueToken(key, { user: 'ann', write: ['a', 'b'] }) };
     const [tab, scope] = await newTab(before);
-    await tab.register('a0').set(0);
+    await tab.register('a/0').set(0);
     const [closing, ofClosing] = await newTab(before);
     ofClosing.outgoing = ofClosing.incoming = [];
-    void Promise.allSettled([closing.register('a1').set('text'), closing.counter('a2').add(2), closing.delete('a0')]);
+    void Promise.allSettled([
+      closing.register('a/1').set('text'),
+      closing.counter('a/2').add(2),
+      closing.delete('a/0'),
+    ]);
     void closing.register('b').set('allowed');
     ofClosing.fire('beforeunload');
     const [item, text] =
@@ -583,9 +587,9 @@ test.each([{ write: ['b'] }, { read: ['a'], write: ['b'] }])(
         .get()
         .filter(({ value }) => value !== 0);
       const left = [
-        { key: 'a1', value: 'text', isFinal: true },
-        { key: 'a2', value: 2, isSum: false },
-        { key: 'a0', isDelete: true },
+        { key: 'a/1', value: 'text', isFinal: true },
+        { key: 'a/2', value: 2, isSum: false },
+        { key: 'a/0', isDelete: true },
       ];
       expect(items).toMatchObject(isFirst ? left : []);
       expect(next.register('b').get()).toBe('allowed');

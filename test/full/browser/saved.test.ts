@@ -181,7 +181,7 @@ test('the failure of a space is an error of its store, which stays usable', asyn
   });
   void team.counter('n').add(1);
   for (const error of errors) expect(await error).toMatchObject({ code: 'StorageFailed', facts: { space: 'team' } });
-  await (await tabs[1].space('team2')).counter('n').add(1);
+  await (await tabs[1].space('team:2')).counter('n').add(1);
 });
 
 test('the failure of a store ends its spaces in every tab', async () => {
@@ -246,13 +246,13 @@ test("a space's write that is being stored when its store fails still resolves",
 test('over the quota, tabs open, read, drop a space and sign out', async () => {
   const { newTab, databases } = await setUp();
   const before = await newTab();
-  for (const name of ['team1', 'team2']) await (await before.space(name)).counter('n').add(1);
+  for (const name of ['team:1', 'team:2']) await (await before.space(name)).counter('n').add(1);
   await before.device.saved();
   await before.close();
   FAULTS.StorageFull();
   const tabs = [await newTab(), await newTab()] as const;
-  for (const tab of tabs) expect((await tab.space('team1')).counter('n').get()).toBe(1);
-  for (const name of ['team1', 'team2']) await tabs[1].device.drop(name);
+  for (const tab of tabs) expect((await tab.space('team:1')).counter('n').get()).toBe(1);
+  for (const name of ['team:1', 'team:2']) await tabs[1].device.drop(name);
   expect(await databases()).toHaveLength(1);
   await tabs[1].destroy();
   expect(await databases()).toEqual([]);

@@ -18,7 +18,9 @@ type EntryPoints = typeof Accounts & typeof Collections & typeof Files & typeof 
 
 /** The release that the list is held to, and the names that were added after it. */
 const LISTED_FROM = '0.5.0';
-const NEWER = ['features.files.outbox', 'notes.unsentDots', 'unwritten.keys'].map((way) => `store.host.context.${way}`);
+const NEWER = ['features.files.outbox', 'notes.unsentDots', 'unwritten.keys']
+  .map((way) => `store.host.context.${way}`)
+  .concat('BatchRule.allowsCall');
 const OLDER_NAMES = Object.entries(FROZEN_NAMES).map(
   ([way, names]) => [way, names.filter((name) => !NEWER.includes(`${way}.${name}`))] as const,
 );

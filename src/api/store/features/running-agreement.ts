@@ -41,8 +41,8 @@ export function runAgreement(space: LocalSpace, vote: LoadedVote, spaces: () => 
       const plain = name === undefined ? gateway : gateways.in(name, grant);
       const { user, claims = {} } = grant ?? {};
       if (user === undefined) return plain;
-      const { evaluator, runner } = space.replica.rules!;
       return ruledGateway(plain, (call) => {
+        const { evaluator, runner } = space.replica.rules!;
         if (evaluator.lacksRules) throw new HearsayError(...MISSING_RULES);
         return runner.checkCall({ ...call, space: name, user, claims });
       });

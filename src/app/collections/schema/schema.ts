@@ -61,7 +61,7 @@ export class Schema<E extends SchemaEntries = SchemaEntries> extends Opaque {
 
   /**
    * Returns the schema without these entries, as in `{ write: team.without('members').prefixes }`. Throws `InvalidOption`
-   * for an unknown name, and if a remaining prefix would still cover one of them, as the key `note` covers `notes/`.
+   * for an unknown name, and if a remaining prefix would still cover one of them, as `note` is a prefix of `notes/`.
    */
   without<Name extends keyof E & string>(...names: Name[]): Schema<Omit<E, Name>> {
     const kept = Object.entries(this.entries).filter(([name]) => !names.includes(name as Name));

@@ -145,12 +145,14 @@ describe('the inspect routes', () => {
   });
 
   test('a read token with prefixes can explain and find only its keys, and cannot inspect the whole store', async () => {
-    const token = await kitchen.createToken({ name: 'reader', mode: 'read', prefixes: ['col'] });
+    const token = await kitchen.createToken({ name: 'reader', mode: 'read', prefixes: ['colour'] });
+    await kitchen.register('colour/wall').set('white');
     expect(await ask(kitchen, 'GET', '/v1/explain/colour', undefined, token)).toMatchObject({ key: 'colour' });
-    expect(await ask(kitchen, 'GET', '/v1/find?prefix=col', undefined, token)).toMatchObject({
-      items: [{ key: 'colour' }],
+    expect(await ask(kitchen, 'GET', '/v1/find?what=large&bytes=1&prefix=colour/', undefined, token)).toMatchObject({
+      items: [{ key: 'colour/wall' }],
     });
-    for (const path of ['/v1/explain/big', '/v1/find', '/v1/pending', '/v1/clock'])
+    await kitchen.delete('colour/wall');
+    for (const path of ['/v1/explain/big', '/v1/find', '/v1/find?prefix=colour', '/v1/pending', '/v1/clock'])
       expect(await ask(kitchen, 'GET', path, undefined, token), path).toMatchObject({ code: 'NotPermitted' });
     for (const [path, body] of [
       ['/v1/differences', { clock: 'AQA' }],

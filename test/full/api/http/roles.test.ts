@@ -71,12 +71,12 @@ describe('each route', () => {
       const { method, path } = route;
       const url = (name: string): string => path.replace('{key}', name) + (path.includes('{') ? '' : `?prefix=${name}`);
       const headers = bearer(tokens['users']);
-      for (const name of ['user', 'users:1', 'car', 'a%20user:', '~']) {
+      for (const name of ['user', 'users:1', 'car', 'carts', 'a%20user:', '~']) {
         expect(await code(url(name), { method, headers, body: {} }), name).toBe('NotPermitted');
       }
       if (route.answer.type === 'events') return;
       const wanted = route.needs === 'admin' ? 'admin' : 'users';
-      for (const name of ['user:', 'user:1', 'cart', 'carts', path.includes('{') ? '~user:1' : 'user:']) {
+      for (const name of ['user:', 'user:1', 'cart/1', ...(path.includes('{key}') ? ['cart', '~user:1'] : [])]) {
         expect(await code(url(name), { method, headers: bearer(tokens[wanted]), body: {} }), name).not.toBe(
           'NotPermitted',
         );

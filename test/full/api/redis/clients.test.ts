@@ -111,7 +111,7 @@ foreach ([
   fn() => $r->eval('return 1'),
   fn() => $r->zAdd('z', 1, 'a'),
   fn() => $r->watch('a'),
-  fn() => $r->set('ab', str_repeat('x', 2 ** 20)),
+  fn() => $r->set('a:b', str_repeat('x', 2 ** 20)),
   fn() => $r->select(1),
   fn() => $r->set('a', 'y'),
   fn() => $r->select(0),

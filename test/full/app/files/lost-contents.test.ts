@@ -216,7 +216,7 @@ describe('[FILES] after a restore', () => {
   test('a page returns the files of an open space, of a closed one, and of the space that it was opened with', async () => {
     const { newPage, loseAndRestore } = await setUp({ hasSpaces: true });
     const page = await newPage();
-    const spaces = [await page.space('team1'), await page.space('team2'), await newPage({ space: 'team3' })];
+    const spaces = [await page.space('team:1'), await page.space('team:2'), await newPage({ space: 'team:3' })];
     for (const space of spaces) {
       await filesOf(space).put('menu', BYTES);
       await filesOf(space).uploaded();
@@ -225,7 +225,7 @@ describe('[FILES] after a restore', () => {
     await page.device.saved();
 
     const restored = await loseAndRestore();
-    for (const name of ['team1', 'team2', 'team3']) await isReturned(await restored.space(name), 'menu');
+    for (const name of ['team:1', 'team:2', 'team:3']) await isReturned(await restored.space(name), 'menu');
     await page.device.saved();
     expect(await reportOf(restored.inspect().verify())).not.toHaveProperty('missingFiles');
   });

@@ -574,7 +574,7 @@ describe('the clock that a leaf claims', () => {
 
   it('[LIMITS] a leaf with too many prefixes is refused', () => {
     const { world, member, last } = cluster();
-    const prefixes = Array.from({ length: 102 }, (_, i) => keyPrefix(`app/${i}`));
+    const prefixes = Array.from({ length: 302 }, (_, i) => keyPrefix(`app/${i}`));
     new Liar(world, member, READ, { interests: packed(prefixes) });
     expect(last()).toBe('Malformed');
   });

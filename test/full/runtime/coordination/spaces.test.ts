@@ -88,7 +88,7 @@ test('a user adds rows to at most spacesMax spaces that have no data', async () 
   await (await holder.space('team')).register('title').set('exists');
   const client = clientOf(voter, tokenOf({ spaces: [{ prefix: 'team', mode: 'write' }], spacesMax: 2 }));
   const outcomes = [];
-  for (const name of ['team1', 'team2', 'team3', 'team1', 'team'])
+  for (const name of ['team:1', 'team:2', 'team:3', 'team:1', 'team'])
     outcomes.push(await outcomeOf(client.space(name).agreed('k').set(1)));
   expect(outcomes).toEqual(['ok', 'ok', 'TooManySpaces', 'ok', 'ok']);
 });

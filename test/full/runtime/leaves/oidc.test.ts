@@ -8,13 +8,21 @@ import { afterAll, afterEach, describe, expect, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import { Client, type ClientOptions } from '../../../../src/api/client/index.ts';
 import { filesOf } from '../../../../src/app/files/index.ts';
-import { generateKey, type Identify, type OidcOptions, type OpenOptions, type Store } from '../../../../src/index.ts';
+import {
+  generateKey,
+  type Identify,
+  type OidcOptions,
+  type OpenOptions,
+  type ProposedWrite,
+  type Store,
+} from '../../../../src/index.ts';
 import { parseToken } from '../../../../src/platform/auth/token.ts';
 import { ProviderKeys } from '../../../../src/runtime/leaves/oidc/provider-keys.ts';
 import { silent } from '../../../../src/runtime/node/logger.ts';
 import { Contract, type Document } from '../../../support/api/contract.ts';
 import { startProvider, type TestProvider } from '../../../support/servers/oidc-provider.ts';
 import { afterEachTidy, later, openStore, temporaryDir, until } from '../../../support/stores.ts';
+import { allowAgreement } from '../../../../src/app/collections/index.ts';
 
 afterEachTidy();
 afterEach(() => void vi.useRealTimers());
@@ -440,7 +448,10 @@ describe('a leaf', () => {
       {
         dir: temporaryDir(),
         authorize: ({ user, claims }) => ((seen['authorize'] = [user, claims]), 'write'),
-        validate: ({ token }) => ((seen['rule'] = [token?.user, token?.claims]), true),
+        validate: [
+          ({ token }: ProposedWrite) => ((seen['rule'] = [token?.user, token?.claims]), true),
+          allowAgreement(() => true),
+        ],
       },
     );
     await member.spaces.enable();

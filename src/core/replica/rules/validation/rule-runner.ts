@@ -247,14 +247,14 @@ export class RuleRunner {
       this.#core.log('warn', 'a write rule read a corrupt record; the write waits for its repair', { key });
       throw error;
     }
-    return { path, key, reason: this.#failed(error, key) };
+    this.#logFailure(error, key);
+    return { path, key, reason: FAILED };
   }
 
-  #failed(error: unknown, key: string): string {
+  #logFailure(error: unknown, key: string): void {
     const reason = error instanceof Error ? (error.stack ?? error.message) : typeof error === 'string' ? error : '';
     this.#core.count('rules: failed');
     this.#core.log('error', 'a write rule failed; the write is refused', { key, reason });
-    return FAILED;
   }
 
   /** The count may be far beyond `READS_MAX` if a rule catches the reader's error. The reader has refused those reads. */
@@ -275,7 +275,8 @@ export class RuleRunner {
       }
       return reason;
     } catch (error) {
-      return this.#failed(error, call.name);
+      this.#logFailure(error, call.name);
+      return FAILED;
     }
   }
 
