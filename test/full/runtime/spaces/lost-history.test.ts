@@ -3,7 +3,6 @@ import { cpSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test, vi } from 'vitest';
 import { Client } from '../../../../src/api/client/index.ts';
-import { withheldWrites } from '../../../../src/app/accounts/index.ts';
 import { ConfirmedEvents } from '../../../../src/core/spaces/confirmed-events.ts';
 import { hostOf } from '../../../../crdts/handles/host-owner.ts';
 import {
@@ -219,7 +218,7 @@ test('what a device has returned is kept after a second restore too', async () =
   expect(keysOf(await ann.space('old'))).toContain('tasks/1');
 });
 
-test('F158: a token with fewer prefixes erases saved keys after a restore, and hands back only the own ones', async () => {
+test('[history-kept] a token with fewer prefixes hides saved keys after a restore, and a wider one returns them', async () => {
   const app = await startApp();
   const tokenOf = (user: string, write: string[]) => ({ token: issueToken(key, { user, write }) });
   for (const user of ['bob', 'ann']) {
@@ -228,9 +227,13 @@ test('F158: a token with fewer prefixes erases saved keys after a restore, and h
     await device.synced();
   }
   await app.restore({});
-  const ann = await app.device('ann', tokenOf('ann', ['home/']));
-  await eventually(() => expect(withheldWrites(ann).get()).toMatchObject([{ key: 'team/ann' }]));
-  expect([keysOf(ann), keysOf(app.member)]).toEqual([[], []]);
+  {
+    await using ann = await app.device('ann', tokenOf('ann', ['home/']));
+    await eventually(() => expect(pairsOf(app.member)).toEqual(['ann ']));
+    expect([keysOf(ann), keysOf(app.member)]).toEqual([[], []]);
+  }
+  await app.device('ann', tokenOf('ann', ['home/', 'team/']));
+  await eventually(() => expect([keysOf(app.member), pairsOf(app.member)]).toEqual([['team/ann', 'team/bob'], []]));
 });
 
 test('a member that does not hold the space asks a holder, and every member lists the device', async () => {

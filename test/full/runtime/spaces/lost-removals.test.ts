@@ -21,7 +21,7 @@ const IN_BACKUP: Record<string, Authorization> = { 'bob team': 'write', 'cat tea
 async function startApp() {
   const [dir, port] = [temporaryDir(), await freePort()];
   const url = `http://127.0.0.1:${port}`;
-  const authorize = ({ user, space }): Authorization => app.rights[`${user} ${space}`];
+  const authorize = ({ user, space }: { user: string; space: string }): Authorization => app.rights[`${user} ${space}`];
   const options = { key, authorize, listen: { port, console: false }, limits: { slotCount: 1024 } };
   const device = () =>
     openStore({
@@ -97,9 +97,9 @@ test('a lowered right is suspended, and the command lists it', async () => {
   expect(await app.read('cat')).toBe('secret');
   await app.restore();
   expect(await app.read('cat')).toBe('AuthorizeFailed');
-  const { token } = await app.member.createToken({ name: 'operator', mode: 'admin' });
-  const { stdout } = await run(['recovery', 'status', '--url', app.url], { env: { HEARSAY_TOKEN: token } });
-  expect(stdout).toMatch(/1 user are suspended[^]*cat +team/);
+  const token = await app.member.createToken({ name: 'operator', mode: 'admin' });
+  const { out } = await run(['recovery', 'status', '--url', app.url], { env: { HEARSAY_TOKEN: token } });
+  expect(out).toMatch(/1 user (is|are) suspended[^]*cat +team/);
 });
 
 test('a revocation takes effect again', async () => {
@@ -113,7 +113,8 @@ test('a revocation takes effect again', async () => {
 
 test('a device can neither read nor change a note, nor use one of another cluster', () => {
   const logger = { debug() {}, info() {}, warn() {}, error() {} };
-  const [ours, theirs] = [key, generateKey()].map((each) => noteCipherOf(new Keyring(each, logger)));
+  const cipherOf = (each: string) => noteCipherOf(new Keyring(each, logger));
+  const [ours, theirs] = [cipherOf(key), cipherOf(generateKey())];
   const sealed = Buffer.from(ours.seal(Buffer.from('bob was removed')));
   expect([sealed.includes('bob'), Buffer.from(ours.open(sealed) ?? []).toString()]).toEqual([false, 'bob was removed']);
   const changed = Array.from(sealed, (_, at) => sealed.map((byte, each) => (each === at ? byte ^ 1 : byte)));

@@ -4,7 +4,7 @@ import { actorFrom } from '../../../../crdts/causality/dot.ts';
 import { type Edit, Engine } from '../../../../crdts/engine/engine.ts';
 import { MemoryStore } from '../../../../crdts/ordered/memory.ts';
 import { HybridTime } from '../../../../crdts/causality/timestamp.ts';
-import { forgetTurnedAway, noteTurnedAway, turnedAwayIn } from '../../../../src/core/cluster/turned-away.ts';
+import { editOfList, turnedAwayIn } from '../../../../src/core/cluster/turned-away.ts';
 
 const [NOW_MS, HOUR_MS] = [1_800_000_000_000, 3_600_000];
 
@@ -14,8 +14,9 @@ function newList() {
   const write = (edit: Edit | null): boolean => edit !== null && (engine.apply(edit, time.next(NOW_MS)), true);
   return {
     note: (user: string, space: string, node = 'phone', atMs = NOW_MS) =>
-      write(noteTurnedAway(engine, { user, space, node }, atMs)),
-    forget: (user: string, space: string, node: string) => write(forgetTurnedAway(engine, { user, space, node })),
+      write(editOfList(engine, { user, space, node }, true, atMs)),
+    forget: (user: string, space: string, node: string) =>
+      write(editOfList(engine, { user, space, node }, false, NOW_MS)),
     at: (atMs = NOW_MS) => turnedAwayIn(engine, atMs),
   };
 }
