@@ -22,20 +22,29 @@
 import { Writer } from '../../../crdts/encoding/bytes.ts';
 import { Clock } from '../../../crdts/causality/clock.ts';
 import type { Key } from '../../../crdts/ordered/store.ts';
+import type { Engine } from '../../../crdts/engine/engine.ts';
+import type { Identity } from '../cluster/identity.ts';
 import { readChecksummed, withChecksum } from './checksummed.ts';
-import type { Core } from './core.ts';
 import type { Link } from './link.ts';
 
 const IS_ON: Key = 'h\0\0sf';
 const GIVEN_UP: Key = 'h\0\0se';
 
+/** What the wait needs of `Core`, which refers to it. */
+interface Parts {
+  readonly engine: Engine;
+  readonly identity: Identity;
+  confirmed(): { readonly pending: Clock } | undefined;
+  log(level: 'warn', message: string): void;
+}
+
 /** The wait of one leaf, shared by its links. */
 export class AuthorWait {
-  readonly #core: Core;
+  readonly #core: Parts;
   #isOn: boolean;
   #givenUp: { readonly window: string; readonly dots: Clock };
 
-  constructor(core: Core) {
+  constructor(core: Parts) {
     const { store } = core.engine;
     this.#core = core;
     this.#isOn = store.get(IS_ON) !== undefined;

@@ -1,6 +1,7 @@
 /** All members are rolled back to before a delete whose tombstone is gone. Only a leaf still knows of it. */
 import { expect, test } from 'vitest';
 import { MemoryStore } from '../../../../crdts/ordered/memory.ts';
+import { setWindow } from '../../../../src/core/cluster/recovery-window.ts';
 import { roleInNodeWith } from '../../../../src/core/replica/roles.ts';
 import { refusalsIn } from '../../../../src/core/replica/outcomes/stored-refusals.ts';
 import { type WireNode, World } from '../../../support/replicas/wire.ts';
@@ -36,6 +37,14 @@ test.each([
   world.connect(late, b2);
   world.run(3_000);
   expect(late.data.register('k').get()).toBe('old');
+  world.connect(leaf, a2);
+  world.run(60_000);
+  // Only the operator can make the leaf give up its delete.
+  expect([a2, leaf].map(({ data }) => data.register('k').get())).toEqual([value, undefined]);
+  const now = world.now();
+  const window = { id: '0'.repeat(16), openedAtMs: now.wallMs, closesAtMs: now.wallMs, isClosed: true, users: null };
+  a2.replica.admin.writeSystem(setWindow({ ...window, outcome: 'declined' }), now);
+  world.run(1_000);
   world.connect(leaf, a2);
   world.run(60_000);
   for (const { data, name } of [a2, b2, leaf, late])
