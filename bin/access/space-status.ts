@@ -1,5 +1,6 @@
 /** The status that describes a command's data. A named space has a freshness of its own, at the holder that answers. */
-import { HearsayError, type Status } from '../../src/api/client/index.ts';
+import type { Status } from '../../src/api/client/index.ts';
+import { failureOf } from '../output/failure.ts';
 import type { Source, SourceOptions } from './source.ts';
 
 /** With `--space` on a member, `name`, `freshness` and `progress` are those of the space. A holder of 0.6.0 tells no freshness. */
@@ -15,7 +16,7 @@ export async function statusFor(source: Source, { space }: SourceOptions): Promi
       ...(await source.ask<Pick<Status, 'name' | 'freshness' | 'progress'>>('GET', '/v1/freshness')),
     };
   } catch (error) {
-    if (error instanceof HearsayError && error.code === 'RouteUnknown') return others;
+    if (failureOf(error).code === 'RouteUnknown') return others;
     throw error;
   }
 }
