@@ -22,7 +22,7 @@ import type { RowRecords } from '../../../crdts/rows/row-access.ts';
 import { isSummary } from '../../../crdts/types/counter.ts';
 import type { Write } from '../../runtime/node/write.ts';
 import { UNSYNCED_KEY } from '../../core/cluster/identity.ts';
-import { isEvictionPending } from '../../core/replica/leaves/holding.ts';
+import { isEvictionPending } from '../../core/replica/leaves/saved-holding.ts';
 import { provideLive } from '../../api/store/features/imported.ts';
 import { notAStore } from '../../platform/system/checks.ts';
 import type { Observed, Observer, SpaceContext } from '../../api/store/space/context.ts';

@@ -11,7 +11,7 @@ import type { HearsayError } from '../../../crdts/errors/error.ts';
 import { DURABLE } from '../../runtime/node/group-commit.ts';
 import type { WritingHost } from '../../api/store/space/store-host.ts';
 import type { Observed, Observer } from '../../api/store/space/context.ts';
-import { isEvictionPending } from '../../core/replica/leaves/holding.ts';
+import { isEvictionPending } from '../../core/replica/leaves/saved-holding.ts';
 import { spaceTagOf } from '../../core/quorum/space-tag.ts';
 import { Watches } from '../../api/store/space/watches.ts';
 import type { Following } from '../follower/following.ts';

@@ -11,7 +11,7 @@ import { Engine } from '../../../crdts/engine/engine.ts';
 import { keyRange, SYSTEM } from '../../../crdts/encoding/path.ts';
 import { type Grant, permits, prefixesOf } from '../../core/cluster/grants.ts';
 import { bothOf } from '../../core/cluster/prefixes.ts';
-import { isEvictionPending } from '../../core/replica/leaves/holding.ts';
+import { isEvictionPending } from '../../core/replica/leaves/saved-holding.ts';
 import { UNCONFIRMED, FINAL, WITHHELD, WITHHELD_END } from '../../core/replica/outcomes/withholding.ts';
 import { failure } from '../kit/failure.ts';
 import { isPathHeld } from './operations.ts';

@@ -17,7 +17,7 @@ import type { Edit } from '../../../crdts/engine/engine.ts';
 import { keyRange, type Path, parsePath, SYSTEM, typeOf } from '../../../crdts/encoding/path.ts';
 import { isOff } from '../../../crdts/types/toggle.ts';
 import { ConsistentView, NOBODY } from '../../app/live/consistent-view.ts';
-import { isEvictionPending } from '../../core/replica/leaves/holding.ts';
+import { isEvictionPending } from '../../core/replica/leaves/saved-holding.ts';
 import type { Replica } from '../../core/replica/replica.ts';
 import { failure } from '../kit/failure.ts';
 import { isPathHeld } from './operations.ts';

@@ -12,7 +12,7 @@ import type { PresenceUpdate } from '../../../core/protocol/terms.ts';
 import type { Level } from '../../../core/quorum/levels.ts';
 import { spaceTagOf } from '../../../core/quorum/space-tag.ts';
 import type { ReplicaOptions } from '../../../core/replica/contract.ts';
-import { isEvictionPending } from '../../../core/replica/leaves/holding.ts';
+import { isEvictionPending } from '../../../core/replica/leaves/saved-holding.ts';
 import { Replica } from '../../../core/replica/replica.ts';
 import type { Snapshot, Storage } from '../../../platform/storage/contract.ts';
 import { storeClosed } from '../../../platform/storage/refusals.ts';

@@ -27,7 +27,6 @@
  */
 import type { Clock } from '../../../../crdts/causality/clock.ts';
 import type { Dot } from '../../../../crdts/causality/dot.ts';
-import type { Engine } from '../../../../crdts/engine/engine.ts';
 import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { endOfPrefix, KEY_END, keyRange, type Path, SYSTEM } from '../../../../crdts/encoding/path.ts';
 import { EMPTY_RECORD } from '../../../../crdts/records/record.ts';
@@ -42,7 +41,7 @@ import type { Link } from '../../sync/link.ts';
 import type { History } from '../../sync/upload/history.ts';
 import { FINAL, LACKING, UNCHECKED, Withholding } from '../outcomes/withholding.ts';
 import { HiddenRecords } from './hidden-records.ts';
-import { kindPrefix } from '../../../../crdts/engine/key-layout.ts';
+import { keyIn, savedIn } from './saved-holding.ts';
 
 /** Prefixes per leaf. Every record is checked against each of them, here and on members. */
 export const PREFIXES_MAX = 100;
@@ -375,19 +374,6 @@ export class Holding {
     this.#save();
   }
 }
-
-const keyIn = ({ shard }: Engine): Key => kindPrefix('h', shard);
-
-/** The stored form. Other releases read it, so the positions must not change. */
-type Saved = [wanted?: Prefixes, leaving?: Prefixes, isLeaving?: boolean, asked?: Prefixes];
-
-function savedIn(engine: Engine): Saved {
-  const stored = engine.store.get(keyIn(engine));
-  return stored === undefined ? [] : (decodeValue(stored) as Saved);
-}
-
-/** Whether the store still has some records of a prefix that it has dropped. */
-export const isEvictionPending = (engine: Engine): boolean => savedIn(engine)[2] === true;
 
 /** Returns a number that grows with each slice of evicted records. A watch's cursor carries it. */
 export function evictionNumberIn(store: OrderedStore): number {
