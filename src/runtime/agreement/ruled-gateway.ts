@@ -39,7 +39,7 @@ export function ruledGateway(gateway: Gateway, check: Check): Gateway {
   return {
     since: (signal) => gateway.since(signal),
     async submit(request, signal, user) {
-      const refusal = refusalOf(request.operation, check);
+      const refusal = await refusalOf(request.operation, check, (range) => gateway.view(range, signal));
       if (refusal !== null) return refusal;
       const answer = await gateway.submit(request, signal, user);
       // Adding a job with an id that is taken returns the job that has it.
@@ -62,7 +62,9 @@ export function ruledGateway(gateway: Gateway, check: Check): Gateway {
   };
 }
 
-function refusalOf(operation: Operation, check: Check): Answer | null {
+type View = (range: RowRange) => Promise<ViewedRows>;
+
+async function refusalOf(operation: Operation, check: Check, view: View): Promise<Answer | null> {
   let value: AgreementCall['value'];
   try {
     if ('value' in operation && operation.value !== null) value = decodeValue(operation.value);
@@ -70,33 +72,44 @@ function refusalOf(operation: Operation, check: Check): Answer | null {
     return { type: 'refused', code: 'InvalidValue', message: 'The value is malformed.' };
   }
   try {
-    const reasons = actionsOf(operation).map((action) => check({ action, name: operation.name, value }));
-    const [message] = reasons;
-    return typeof message === 'string' && !reasons.includes(null)
-      ? { type: 'refused', code: 'NotPermitted', message }
-      : null;
+    if (operation.type === 'release') return await refusalOfRelease(operation.name, operation.token, check, view);
+    const action = actionOf(operation);
+    return action === null ? null : refused(check({ action, name: operation.name, value }));
   } catch (error) {
-    if (!hasCode(error, ['NotReady'])) throw error;
+    if (!hasCode(error, ['NotReady', 'NoMajority'])) throw error;
     return { type: 'unavailable', reason: error.message };
   }
 }
 
-/** The user needs one of these actions, if there are any. */
-function actionsOf(operation: Operation): readonly Action[] {
+/**
+ * `release` frees a lease, or gives back a job that has not started. Only its token says which, and tokens are easy to
+ * guess. A token is the revision of its grant, so a view of that revision shows whether it holds a forbidden row.
+ */
+async function refusalOfRelease(name: string, token: number, check: Check, view: View): Promise<Answer | null> {
+  const ofLease = check({ action: 'lock', name, value: undefined });
+  const ofJob = check({ action: 'work', name, value: undefined });
+  if ((ofLease === null) === (ofJob === null)) return refused(ofLease);
+  const { revision, rows } = await view({ kind: ofLease === null ? 'job' : 'lease', name });
+  if (revision < token) return { type: 'unavailable', reason: 'This member has not seen that token yet.' };
+  return rows.some((row) => 'token' in row && row.token === token) ? refused(ofLease ?? ofJob) : null;
+}
+
+const refused = (message: string | null): Answer | null =>
+  message === null ? null : { type: 'refused', code: 'NotPermitted', message };
+
+/** Returns null if the operation needs no rule. */
+function actionOf(operation: Operation): Action | null {
   switch (operation.type) {
     case 'read':
-      return operation.kind === 'job' ? ['work'] : [];
+      return operation.kind === 'job' ? 'work' : null;
     case 'put':
-      return ['set'];
+      return 'set';
     case 'acquire':
     case 'renew':
-      return ['lock'];
-    // It also gives back a job that has not started.
-    case 'release':
-      return ['lock', 'work'];
+      return 'lock';
     case 'enqueue':
-      return ['add'];
+      return 'add';
     default:
-      return ['work'];
+      return 'work';
   }
 }

@@ -1,4 +1,5 @@
 /** Where a right ends, and what the rules let users do with agreed keys, locks and queues. */
+import { randomUUID } from 'node:crypto';
 import { expect, test } from 'vitest';
 import { Client } from '../../../../src/api/client/index.ts';
 import { allowAgreement, defineRules, defineSchema } from '../../../../src/app/collections/index.ts';
@@ -166,6 +167,27 @@ test.each([undefined, 'team'])(
   },
 );
 
+test('a right to locks gives back no job, and a right to jobs frees no lock', async () => {
+  const member = await openMember({ key, validate: allowAgreement(({ action, user }) => action === user) });
+  await member.agreement.init();
+  const as = (user: string): Client => clientOf(member, tokenOf({ user, write: [''] }));
+  const attempt = async (user: string, operation: object): Promise<{ row: { token: number } }> => {
+    const body = { id: randomUUID().replaceAll('-', ''), since: member.agreement.status().revision, operation };
+    return (await as(user).request('POST', '/v1/agreement/tries', { body })).json as never;
+  };
+  await member.queue('report').add('job');
+  const holding = { name: 'report', owner: 'a', ttlMs: 600_000 };
+  const tokens = {
+    lock: (await attempt('lock', { type: 'acquire', ...holding })).row.token,
+    work: (await attempt('work', { type: 'claim', ...holding })).row.token,
+  };
+  const release = (user: string, token: number) => attempt(user, { type: 'release', name: 'report', token });
+  expect(await release('lock', tokens.work)).toMatchObject({ code: 'NotPermitted' });
+  expect(await release('work', tokens.lock)).toMatchObject({ code: 'NotPermitted' });
+  for (const [user, token] of Object.entries(tokens))
+    expect(await release(user, token)).toMatchObject({ isDone: true });
+});
+
 test('the names of agreed keys end like keys', async () => {
   const member = await memberWithUsers();
   await member.agreement.init();
@@ -184,10 +206,10 @@ test("a member that lacks its cluster's rules decides no agreed call of a user",
   const bare = await openMember({ key }, [ruled]);
   await eventually(() => expect(bare.status().writeRules).toBe('missing'));
   const token = tokenOf({ write: [''] });
-  const alone = clientOf(bare, token);
-  await expect(alone.request('PUT', '/v1/agreed/invoice?timeoutMs=300', { body: { value: 1 } })).rejects.toThrow(
-    'rules',
-  );
+  const operation = { type: 'put', name: 'invoice', value: 1, version: null };
+  const body = { id: '0'.repeat(32), since: ruled.agreement.status().revision, operation };
+  const { json } = await clientOf(bare, token).request('POST', '/v1/agreement/tries', { body });
+  expect(json).toEqual({ type: 'unavailable', reason: expect.stringContaining('--rules') });
   expect((await ruled.agreed('invoice').get()).value).toBe(1041);
   const join = [bare.address as string, ruled.address as string];
   for (const user of [new Client(join, { token }), await leafOf(bare, token, { storage: 'memory', join })])
