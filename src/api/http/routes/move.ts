@@ -79,12 +79,13 @@ async function runMoveStep({ store: target, space, context, body, query, signal 
   // The call's store is the space in the URL. That of the context is the member's default space.
   const source = context.store;
   const { stopsAtRules = true, ...choices } = body as MoveBody;
+  const hasRules = context.hasRules || source.status().writeRules === 'missing';
   const options: MoveOptions = {
     ...choices,
     hosts: hostsOf(source, target, space as string),
     // A move bypasses write rules. The step throws only once it finds a record, so a finished move can be repeated.
-    refusesRecords: stopsAtRules && context.hasRules,
-    hasRules: context.hasRules,
+    refusesRecords: stopsAtRules && hasRules,
+    hasRules,
     timeoutMs: query.number('timeoutMs'),
     signal: signal(),
   };

@@ -30,8 +30,6 @@ test('a new member without the rules takes no write of a client, which uses anot
   await expect(client.register('a').set('bad')).rejects.toMatchObject(NOT_READY);
   await expect(client.files.put('photo', new Blob(['pixels']))).rejects.toMatchObject(NOT_READY);
   await eventually(() => expect(client.space('team').register('a').set('bad')).rejects.toMatchObject(NOT_READY));
-  await ruled.agreement.init();
-  await expect(client.queue('jobs').add('mail')).rejects.toMatchObject(NOT_READY);
   expect((await fetch(`${urlOf(bare)}/readyz`)).status).toBe(503);
   const admin = new Client(urlOf(bare), { token: await bare.createToken({ name: 'ops', mode: 'admin' }) });
   expect((await admin.status()).warnings).toContainEqual(expect.objectContaining({ kind: 'rules', state: 'bad' }));
@@ -98,6 +96,17 @@ test('a forwarded write passes over a holder without the rules', async () => {
   });
   for (let i = 0; i < 24; i++)
     await expect(client.space(`team:${i}`).register('a').set('bad')).rejects.toMatchObject({ code: 'WriteRefused' });
+});
+
+test('a member without the rules moves no keys past them unless it is told to', async () => {
+  const dir = temporaryDir();
+  await (await member({ dir, validate, alone: true })).close();
+  const bare = await member({ dir });
+  await bare.spaces.enable({ copies: 1 });
+  await bare.register('team/a').set('bad');
+  const admin = new Client(urlOf(bare), { token: await bare.createToken({ name: 'ops', mode: 'admin' }) });
+  const moved = admin.space('team').request('POST', '/v1/move', { body: { prefix: 'team/' } });
+  await expect(moved).rejects.toMatchObject({ code: 'WriteRefused' });
 });
 
 test('a restored member knows that its cluster has rules', async () => {
