@@ -113,14 +113,14 @@ const KEY_NOTE =
 
 export async function start(flags: StartOptions, version: string): Promise<void> {
   const options = settingsOf(flags);
-  checkSafeguards(options.dir, options.typed, options.without ?? []);
-  const logger = createLogger(options.logLevel);
-  const kept = flagsKeptByNpm().join(' ');
+  const kept = flagsKeptByNpm(options.typed).join(' ');
   if (kept !== '')
     throw usageFailure(
       `npm did not pass these flags on: ${kept}.`,
       `Put them after "${ownCommand().start}", and remove them from any .npmrc.`,
     );
+  checkSafeguards(options.dir, options.typed, options.without ?? []);
+  const logger = createLogger(options.logLevel);
   for (const prefix of options.prefix ?? []) {
     const hint = wildcardHint(prefix, '--prefix');
     if (hint !== undefined) logger.warn({ prefix }, hint);

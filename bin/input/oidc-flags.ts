@@ -11,7 +11,8 @@ export interface OidcFlags {
 
 /** Returns undefined if none is set. An empty value, as from an unset variable in a Compose file, counts as unset. */
 export function oidcOf(flags: OidcFlags): OidcOptions | OidcOptions[] | undefined {
-  const listed = (flags.oidcProvider ?? []).flatMap((text) => text.match(/\S+/g) ?? []);
+  // `hearsay invite` prints a provider both in its command and among the options to add.
+  const listed = [...new Set((flags.oidcProvider ?? []).flatMap((text) => text.match(/\S+/g) ?? []))];
   const first = onlyProviderOf(flags);
   if (listed.length === 0) return first;
   if (first === undefined) return listed.map(parseProvider);

@@ -3,6 +3,7 @@
  * testable anywhere.
  */
 import { relative } from 'node:path';
+import type { Flags } from '../input/typed-flags.ts';
 import { shellQuote } from '../formats/format.ts';
 
 export { isLoopbackHost } from '../../src/platform/discovery/addresses.ts';
@@ -41,11 +42,22 @@ export function ownCommand(
     : { start: 'hearsay start', client: 'hearsay' };
 }
 
-/** Returns the flags of `npm start` that npm took for its own settings, because no `--` reached it. */
-export function flagsKeptByNpm(env: NodeJS.ProcessEnv = process.env): string[] {
+/** The flags whose loss matters. npm has no setting of these names, unlike `prefix`. */
+const NOTICED_FLAGS =
+  'lan new join dir host port serve alone rules backend authorize backups tls-cert tls-key key-file token-file';
+
+/**
+ * Returns the flags of `npm start` that npm took for its own settings, because no `--` reached it. A script may pass
+ * one on itself, as in `--port $npm_config_port`. It is then in `typed`.
+ */
+export function flagsKeptByNpm(typed: Flags, env: NodeJS.ProcessEnv = process.env): string[] {
   if (env['npm_lifecycle_event'] !== 'start') return [];
-  return ['lan', 'new', 'join', 'dir', 'host', 'port', 'serve', 'alone', 'rules', 'backend', 'authorize', 'backups']
-    .filter((name) => env[`npm_config_${name}`] !== undefined)
+  const isKept = (name: string): boolean => {
+    const value = env[`npm_config_${name.replace('-', '_')}`];
+    return value !== undefined && !(name in typed && (value === 'true' || typed[name]?.includes(value) === true));
+  };
+  return NOTICED_FLAGS.split(' ')
+    .filter(isKept)
     .map((name) => `--${name}`);
 }
 
