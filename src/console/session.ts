@@ -2,6 +2,8 @@
 import { createContext } from 'preact';
 import { useContext } from 'preact/hooks';
 import { type Client, ClientError, type RemoteSpace, type Rights } from '../api/client/index.ts';
+import { coversKey, prefixesFrom } from '../core/cluster/prefixes.ts';
+import { KEY_END } from '../../crdts/encoding/path.ts';
 
 export interface Session {
   /** app.ts notices a rejected token or an unreachable node within seconds, so pages need only show the error. */
@@ -14,6 +16,10 @@ export interface Session {
   readonly canWrite: (key?: string) => boolean;
 }
 
+/** Returns the prefixes under which a token may search or list rows: `user:1/` and `user:1:` for the right `user:1`. */
+export const searchablePrefixes = ({ prefixes }: Rights): string[] =>
+  prefixesFrom(prefixes ?? ['']).filter((prefix) => !prefix.endsWith(KEY_END));
+
 export function sessionOf(client: Client, rights: Rights): Session {
   const { mode, writable } = rights;
   return {
@@ -21,7 +27,8 @@ export function sessionOf(client: Client, rights: Rights): Session {
     space: client,
     rights,
     isAdmin: mode === 'admin',
-    canWrite: (key) => writable?.some((prefix) => key?.startsWith(prefix) ?? true) ?? true,
+    canWrite: (key) =>
+      writable === null || (key === undefined ? writable.length > 0 : coversKey(prefixesFrom(writable), key)),
   };
 }
 

@@ -2,11 +2,13 @@
 import type { VNode } from 'preact';
 import { html } from '../html.ts';
 import { hrefOf } from '../router.ts';
-import { useSession } from '../session.ts';
+import { searchablePrefixes, useSession } from '../session.ts';
 import { Name } from './parts.ts';
 
 export function Prefixes({ page, view }: { readonly page: string; readonly view?: string }): VNode | null {
-  const { prefixes } = useSession().rights;
+  const { rights } = useSession();
+  // Only the list of keys takes a right such as `user:1` as its prefix.
+  const prefixes = page === 'data' && view === undefined ? rights.prefixes : searchablePrefixes(rights);
   if (prefixes === null || prefixes.includes('')) return null;
   return html`<div class="row small">
     <span class="muted">Your token covers</span>

@@ -4,7 +4,7 @@ import { placeOf } from '../data/place.ts';
 import { html } from '../html.ts';
 import { usePoll } from '../poll.ts';
 import { hrefOf, navigate, type PageProps } from '../router.ts';
-import { useSession } from '../session.ts';
+import { searchablePrefixes, useSession } from '../session.ts';
 import { ErrorNotice, PageHeader } from '../states.ts';
 import { Compare } from './comparison.ts';
 import { Conflicts } from './conflicts.ts';
@@ -25,7 +25,7 @@ export function WhyPage({ params }: PageProps): VNode {
     ? location && members?.filter(({ node }) => location.holders.some((each) => each.node === node))
     : members;
   const place = placeOf(params);
-  const prefix = params['prefix'] ?? rights.prefixes?.[0] ?? '';
+  const prefix = params['prefix'] ?? searchablePrefixes(rights)[0] ?? '';
   const explain = (event: Event): void => {
     event.preventDefault();
     navigate('why', { key: new FormData(event.currentTarget as HTMLFormElement).get('key') as string });

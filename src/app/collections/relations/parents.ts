@@ -7,6 +7,7 @@
  *
  * A *step* is one change of what the live values show (src/app/live/consistent-view.ts).
  */
+import { coversKey } from '../../../core/cluster/prefixes.ts';
 import { endOfName, nameAt, type Path, SYSTEM, TYPE_BYTES } from '../../../../crdts/encoding/path.ts';
 import { ID_SUFFIX, PURGED_SUFFIX, TRASHED_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
 import type { Hub } from '../../live/hub.ts';
@@ -64,7 +65,7 @@ export class Parents {
     this.records = {
       entries: (path) => hub.source.entries(path),
       nowMs: () => Date.now(),
-      holds: (key) => this.#held?.some((prefix) => key.startsWith(prefix)) ?? true,
+      holds: (key) => coversKey(this.#held, key),
     };
     hub.attachRelations({
       withDependents: (paths) => this.#withDependents(paths),
