@@ -22,7 +22,8 @@ export const FLAGS = ['flag', 'flag-disable-wins'];
 export const VALUES = `
 Valid JSON ('{"a":1}', 12, true, null) is stored as JSON, anything else as a
 string. A number that would not read back as typed (1.10, 1e3) is also stored
-as a string. --string always stores a string. Types that JSON lacks use a tag:
+as a string. Text that looks like JSON but is not valid is refused.
+--string always stores a string. Types that JSON lacks use a tag:
   '{"$bigint":"12"}'  '{"$date":"2030-01-01T00:00:00Z"}'  '{"$bytes":"aGk="}'
 Put -- before a value that starts with a dash.`;
 

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { InvalidArgumentError } from 'commander';
 import { parseJson } from '../../src/api/client/index.ts';
 import { type Failure, usageFailure } from '../output/failure.ts';
-import { type Json, note } from '../output/output.ts';
+import type { Json } from '../output/output.ts';
 import { refuseInputInShell } from '../shell/session.ts';
 import { decodeText } from './text.ts';
 
@@ -56,18 +56,18 @@ export function parseValue(text: string, isText: boolean, input = text === '-' ?
   return typeof value === 'number' && JSON.stringify(value) !== source ? source : value;
 }
 
-/** Warns if the string looks like JSON. Usually a quote is missing or the shell removed it. */
+/** Throws if the string looks like JSON. Usually a quote is missing or the shell removed it, and a string would replace an object. */
 function asText(source: string, { message }: SyntaxError): string {
   const text = source.trim();
   const bare = withoutComments(text);
-  if (isLikeJson(bare)) {
-    const start = text.startsWith('```') ? 'a Markdown code fence.' : 'a comment, and JSON has no comments.';
-    const why = bare === text ? message.replace(/\s+/g, ' ') : `it begins with ${start}`;
-    note(`Treating the value as a string because it is not valid JSON: ${why}`);
-    if (bare === text && !source.includes('"') && !/['“”\n]/.test(source))
-      note('Did the shell remove the quotes? In PowerShell before 7.3, write each quote as \\".');
-  }
-  return source;
+  if (!isLikeJson(bare)) return source;
+  const start = text.startsWith('```') ? 'a Markdown code fence.' : 'a comment, and JSON has no comments.';
+  const why = bare === text ? message.replace(/\s+/g, ' ') : `it begins with ${start}`;
+  const fix =
+    bare === text && !/["'“”\n]/.test(source)
+      ? 'Did the shell remove the quotes? In PowerShell before 7.3, write each quote as \\".'
+      : 'Correct it.';
+  throw usageFailure(`The value looks like JSON, but is not valid: ${why}`, `${fix} For a string, add --string.`);
 }
 
 /** Removes the comments at the start of trimmed text, in the styles of JavaScript and of shells, and code fences. */

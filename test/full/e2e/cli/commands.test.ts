@@ -167,17 +167,13 @@ describe('commands against a node', () => {
     expect(await output('get', 'versions')).toBe('1.1\n1e1\n');
   });
 
-  test('malformed JSON is stored as text, with a notice', async () => {
+  test('malformed JSON is refused, and leaves the stored value', async () => {
+    await output('set', 'x', '{"theme":"light"}');
     const unquoted = await hearsay('set', 'x', '{theme:dark}');
-    expect(unquoted).toMatchObject({
-      code: 0,
-      err: expect.stringMatching(/^Treating the value as a string.*\n.*PowerShell/),
-    });
+    expect(unquoted).toMatchObject({ code: 2, err: expect.stringMatching(/looks like JSON[^]*PowerShell.*--string/) });
     const comma = await run(['set', 'x', '-', '--url', node.url], { input: '{\n "a": 1,\n}\n' });
-    expect(comma).toMatchObject({
-      code: 0,
-      err: expect.stringMatching(/^Treating the value as a string[^\n]*\nStored a string\.\n$/),
-    });
+    expect(comma).toMatchObject({ code: 2, err: expect.stringMatching(/looks like JSON[^]*Correct it.*--string/) });
+    expect(JSON.parse(await output('get', 'x'))).toEqual({ theme: 'light' });
     for (const text of ['{name}', '[done]', '(a: b)']) await output('set', 'x', text);
     await output('set', 'x', '{theme:dark}', '--string');
   });
