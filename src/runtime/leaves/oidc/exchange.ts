@@ -67,21 +67,22 @@ export class OidcExchange {
   #verifier: Verifying.Verifier | undefined;
   #inProgress = 0;
 
-  /** Begins to fetch the providers' keys. */
+  /** Begins to fetch the providers' keys. Throws `InvalidOption` if the users of an earlier start would get new ids. */
   constructor(oidc: Providers, parts: ExchangeParts) {
     const { dir, logger } = parts;
     this.#isList = isProviderList(oidc);
     this.#parts = parts;
+    const areAllPrefixed = [oidc].flat().every((options) => this.#prefixOf(options) !== '');
+    if (areAllPrefixed && dir !== null && existsSync(join(dir, KEYS_FILE)))
+      throw new HearsayError(
+        'InvalidOption',
+        `The users of the earlier sign-in provider would get new ids, and lose their rights. Pass it with keepUserIds or --oidc-issuer. If that is intended, remove ${join(dir, KEYS_FILE)}.`,
+        { option: 'oidc' },
+      );
     this.#providers = [oidc].flat().map((options) => {
       const name = this.#prefixOf(options) === '' ? KEYS_FILE : `oidc-keys-${hashOf(options.issuer)}.json`;
       return new ProviderKeys(options, dir === null ? null : join(dir, name), logger);
     });
-    const areAllPrefixed = this.#providers.every(({ options }) => this.#prefixOf(options) !== '');
-    if (areAllPrefixed && dir !== null && existsSync(join(dir, KEYS_FILE)))
-      logger.warn(
-        {},
-        `the earlier provider's users get new ids; pass it with keepUserIds or --oidc-issuer, or remove ${KEYS_FILE} if that is intended`,
-      );
   }
 
   /** What precedes `sub` in the ids of a provider's users. Apps and devices store those ids, so it must not change. */

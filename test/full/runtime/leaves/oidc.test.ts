@@ -380,24 +380,21 @@ describe('a list of providers', () => {
   });
 
   test('with keepUserIds, the earlier provider keeps its users, revocations and saved keys', async () => {
-    const [first, dir, warn] = [await ownProvider(), temporaryDir(), vi.fn()];
-    const logger = { debug() {}, info() {}, warn, error() {} };
-    const hasWarned = (): boolean => warn.mock.calls.some(([, text]) => String(text).includes('new ids'));
+    const [first, dir] = [await ownProvider(), temporaryDir()];
     const before = await openMember(first, {}, { dir });
     expect(await userAt(before, first.sign())).toBe('ann');
     await before.revokeUser('bob');
     await before.close();
     first.isDown = true;
     const oidc = [entryOf(shared), { ...entryOf(first), keepUserIds: true }];
-    const member = await openMember(first, {}, { dir, logger, oidc });
+    const member = await openMember(first, {}, { dir, oidc });
     expect(await userAt(member, first.sign())).toBe('ann');
     expect(await userAt(member, first.sign({ sub: 'bob', iat: nowS() - 600 }))).toBe('refused: revocation');
     expect(await userAt(member, shared.sign())).toBe(`${shared.issuer}#ann`);
     expect(await userAt(member, first.sign({ sub: `${shared.issuer}#ann` }))).toBe('refused: subject');
     await member.close();
-    expect(hasWarned()).toBe(false);
-    await openMember(first, {}, { dir, logger, oidc: [first, shared].map(entryOf) });
-    expect(hasWarned()).toBe(true);
+    await expect(openMember(first, {}, { dir, oidc: [first, shared].map(entryOf) })).rejects.toThrow('keepUserIds');
+    expect(await userAt(await openMember(first, {}, { dir, oidc }), first.sign())).toBe('ann');
   });
 
   test('saves the keys of each, whatever the order, and reports each', async () => {
