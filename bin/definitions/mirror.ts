@@ -27,7 +27,7 @@ export function defineMirror(program: Command): void {
     .option('--schema <name>', 'the Postgres schema of the tables', 'hearsay')
     .option('--name <name>', 'the name of the feed; each mirror needs its own', 'mirror')
     .option('--reload', 'copy all data again')
-    .option('--allow-empty', 'do not warn if --spaces or a --collection matches nothing')
+    .option('--allow-empty', 'delete earlier rows even if --spaces or a --collection matches nothing')
     .option('--once', 'exit when the mirror has caught up')
     .addOption(
       new Option('--log-level <level>', 'what to log')

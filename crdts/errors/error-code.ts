@@ -289,8 +289,8 @@ export type ErrorCode =
    */
   | 'MirrorRefused'
   /**
-   * A table or column is not the mirror's own, the schema mirrors another feed or cluster, or the database is not
-   * UTF-8.
+   * A table or column is not the mirror's own, the schema mirrors another feed or cluster, the database is not
+   * UTF-8, or the options match nothing and would delete rows.
    * Remedy: Rename it, use another schema, or correct the options.
    */
   | 'MirrorConflict'
@@ -367,7 +367,7 @@ export type ErrorCode =
   /** The node is shutting down. Remedy: Use another node. */
   | 'Closing'
   /**
-   * This node is leaving its cluster, has left it, or was removed. It refuses writes.
+   * This node is leaving its cluster, or was removed from it. It refuses writes.
    * Remedy: Write to another node. Restart a removed one with `--rejoin`.
    */
   | 'Leaving'

@@ -144,7 +144,7 @@ class Mirror {
     const wanted = this.#collections.all.map(({ table }) => table);
     const { state, catalog } = await unlessAborted(readState(database, this.#settings, wanted, this.#restores), signal);
     const tables = new Tables(schema, state.tables, catalog, this.#collections.all);
-    const writer = new Writer(database, this.#settings, this.#collections.all, this.#signature, this.#log, {
+    const writer = new Writer(database, this.#settings, this.#collections.all, this.#signature, {
       revision: state.revision,
       tables: tables.all,
       catalog,

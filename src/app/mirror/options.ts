@@ -33,8 +33,8 @@ export interface MirrorOptions {
   /** Copies all data again, also from another cluster. Default: only if the collections or the tables have changed. */
   readonly reload?: boolean | undefined;
   /**
-   * Omits the warning that `spaces` or the name of a collection matches nothing, while the rows that the options no
-   * longer cover are deleted. Default: false.
+   * Deletes the rows that the options no longer cover even if `spaces` or the name of a collection matches nothing. By
+   * default, the mirror then stops with `MirrorConflict`.
    */
   readonly allowEmpty?: boolean | undefined;
   /** Resolves when the mirror has caught up, and rejects at an outage or if it is stopped before. Default: false. */

@@ -6,7 +6,6 @@
  * *labels*.
  */
 import { hasCode } from '../../../crdts/errors/error.ts';
-import type { Logger } from '../../runtime/node/logger.ts';
 import { type Catalog, isUnchanged, readCatalog, type Table, writeLabels } from './catalog.ts';
 import type { Mirrored } from './collections.ts';
 import { Collisions } from './collisions.ts';
@@ -14,7 +13,7 @@ import type { Database } from './database.ts';
 import { rowFaultOf } from './errors.ts';
 import { type Locks, withLocks } from './locks.ts';
 import { GENERATION, PROBLEMS, qualified, STATE } from './names.ts';
-import { noMatchWarning } from './no-match.ts';
+import { checkMatches } from './no-match.ts';
 import type { Settings } from './options.ts';
 import { Orphans } from './orphans.ts';
 import type { Plan, Problem } from './plan.ts';
@@ -40,7 +39,6 @@ export class Writer {
   readonly #rows: RowWriter;
   readonly #orphans: Orphans;
   readonly #collisions: Collisions;
-  readonly #log: Logger;
   #known: Known;
   /** Of the last plan that was written. */
   #last: Pick<Plan, 'position' | 'progress'> | undefined;
@@ -51,10 +49,8 @@ export class Writer {
     settings: Settings,
     collections: readonly Mirrored[],
     signature: string,
-    log: Logger,
     known: Known,
   ) {
-    this.#log = log;
     this.#database = database;
     this.#settings = settings;
     this.#collections = collections;
@@ -149,8 +145,7 @@ export class Writer {
       const recorded: Problem[] = [];
       for await (const writes of this.#orphans.writesOf(plan))
         recorded.push(...(await this.#rows.write(writes, isCareful, isCareful || this.#collisions.mayHaveRows)));
-      const warning = await noMatchWarning(this.#database, this.#settings, this.#collections, plan);
-      if (warning !== undefined) this.#log.warn({}, warning);
+      await checkMatches(this.#database, this.#settings, this.#collections, plan);
       await this.#rows.sweep(plan);
       const hasParked = recorded.some(({ parked }) => parked !== undefined);
       if (isCareful || hasParked) this.#collisions.expectRows();

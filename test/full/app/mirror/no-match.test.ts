@@ -29,19 +29,21 @@ describe.skipIf(!hasPostgres)('with Postgres', () => {
   }
 
   test.each([{ spaces: 't:*' }, { spaces: 'x', defaultSpace: true }, { collections: ['task'] }])(
-    '%j is warned of, and the corrected options bring the rows back',
+    '%j deletes no rows, unless that is allowed',
     async (typo) => {
       const { copy, rowCount, tasksIn } = await setUp();
       await copy();
-      const warnings: string[] = [];
-      const logger = { ...QUIET, warn: (_: object, text: string) => void warnings.push(text) };
-      await copy({ ...typo, logger });
-      expect([await rowCount(), warnings]).toEqual([0, [expect.stringContaining('--allow-empty')]]);
+      await expect(copy(typo)).rejects.toMatchObject({
+        code: 'MirrorConflict',
+        message: expect.stringContaining('--allow-empty'),
+      });
+      expect(await rowCount()).toBe(2);
       await tasksIn('t:3').insert({});
       await copy();
       expect(await rowCount()).toBe(3);
-      await copy({ ...typo, allowEmpty: true, logger });
-      expect([await rowCount(), warnings.length]).toEqual([0, 1]);
+      await expect(copy(typo)).rejects.toThrow('--allow-empty');
+      await copy({ ...typo, allowEmpty: true });
+      expect(await rowCount()).toBe(0);
     },
   );
 
