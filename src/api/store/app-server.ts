@@ -71,7 +71,6 @@ export async function startAppServer(parts: AppServerParts): Promise<() => Promi
     warnOfFailure(mdns?.failure ?? '');
     if (summary === undefined || node.state !== 'open' || node.isRemoved || node.isLeaving) return;
     const { engine, identity } = node.subject();
-    if (identity.self.status === 'left') return;
     const advertised = identity.self.addresses.filter((address) => URL.canParse(address));
     const url = parts.sharedUrl ?? (advertised[0] === undefined ? null : pageUrlOf(advertised[0]));
     const pem = parts.certificate()?.cert;

@@ -2,15 +2,15 @@
 import { expect, test } from 'vitest';
 import { Client } from '../../../../src/api/client/index.ts';
 import { filesOf } from '../../../../src/app/files/index.ts';
-import { generateKey, type Store } from '../../../../src/index.ts';
+import { type ClusterKey, generateKey, type Store } from '../../../../src/index.ts';
 import { openCluster, openMember } from '../../../support/features/spaces.ts';
-import { afterEachTidy, codeOf, codeThrown, openStore, temporaryDir, until } from '../../../support/stores.ts';
+import { afterEachTidy, codeOf, openStore, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();
 
 const urlOf = (store: Store): string => `http://127.0.0.1:${store.port}`;
 
-async function pair(dir: string, key?: string): Promise<[Store, Store]> {
+async function pair(dir: string, key?: ClusterKey): Promise<[Store, Store]> {
   return (await openCluster(2, { key, each: (i) => (i === 1 ? { dir } : {}) })) as [Store, Store];
 }
 
@@ -64,13 +64,11 @@ test.each([undefined, 'team'])('a leaf of the space %s sends its writes to a mem
   expect(atB.register('x').get()).toBe(1);
 });
 
-test('a member that has left refuses writes until it has rejoined', async () => {
+test('a member that has left and is started again takes writes, which replicate when it has rejoined', async () => {
   const dir = temporaryDir();
   const [a, b] = await pair(dir);
   await b.leave();
   const again = await openMember({ dir }, [a]);
-  expect(codeThrown(() => again.register('x').set(1))).toBe('Leaving');
-  await again.ready();
   await again.register('x').set(2);
   await until(() => a.register('x').get() === 2);
 });
