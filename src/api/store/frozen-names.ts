@@ -53,6 +53,7 @@ export const FROZEN_NAMES: Readonly<Record<string, readonly string[]>> = {
     'nowMs',
     'isClosed',
     'check',
+    'checkReadable',
     'write',
     'removeUnder',
     'batch',

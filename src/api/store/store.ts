@@ -94,9 +94,9 @@ export class Store extends SpaceApi {
   /**
    * Opens a space, a named key space with its own clock. Its first write creates it. A leaf never waits for the network.
    * A member that lacks the space first fetches it from the holders. It waits up to `timeoutMs` for that (default: until
-   * nothing has arrived for 5 s), and as long for room among its loaded spaces. Throws `InvalidSpace`, `Overloaded`, on a
-   * member `SpaceUnavailable`, `SpacesOff` and `SpaceDeleted`, and on a leaf `TooManySpaces` and the errors of a storage.
-   * See docs/apps/SPACES.md.
+   * nothing has arrived for 5 s), and as long for room among its loaded spaces. If no holder sends the space, it opens for
+   * writes, and reads throw `SpaceUnavailable` until one does. Throws `InvalidSpace`, `Overloaded`, on a member `SpacesOff`
+   * and `SpaceDeleted`, and on a leaf `TooManySpaces` and the errors of a storage. See docs/apps/SPACES.md.
    */
   readonly space: (name: string, options?: OpenSpaceOptions) => Promise<Space>;
 

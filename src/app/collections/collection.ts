@@ -23,7 +23,6 @@ import { turnOn } from '../../../crdts/types/toggle.ts';
 import { hubOf } from '../live/hub.ts';
 import { type Live, LiveValue } from '../live/live.ts';
 import { share } from '../live/sharing.ts';
-import type { WeakCache } from '../live/weak-cache.ts';
 import { overLeftovers } from '../../core/replica/outcomes/lost-rows.ts';
 import type { Receipt, Write } from '../../runtime/node/write.ts';
 import type { AppStore } from '../../api/store/app-store.ts';
@@ -123,25 +122,29 @@ export class Collection<F extends Fields> extends Opaque {
   readonly #table: Table;
   readonly #indexes: Indexes;
   readonly #order: ManualOrder;
-  readonly #values: WeakCache<object>;
 
   /** Internal: use `collection`. */
   constructor(host: WritingHost, definition: Definition<F>, parts: Parts) {
     super();
-    const { table, indexes, order, values } = parts;
+    const { table, indexes, order } = parts;
     this.#parts = parts;
     this.definition = definition;
     this.#host = host;
     this.#table = table;
     this.#indexes = indexes;
     this.#order = order;
-    this.#values = values;
+  }
+
+  /** All handles of a space share the parts, so they do not know if this one may read yet. */
+  get #readable(): Parts {
+    this.#host.checkReadable?.();
+    return this.#parts;
   }
 
   // ---------------------------------------------------------------- reading
 
   /** Returns the row, or undefined if there is none. */
-  readonly get = (id: string): Row<F> | undefined => this.#table.current(id)?.row as Row<F> | undefined;
+  readonly get = (id: string): Row<F> | undefined => this.#readable.table.current(id)?.row as Row<F> | undefined;
 
   /**
    * Returns the row that has this value in a unique field, or undefined if there is none. Of several, it returns the one
@@ -151,11 +154,11 @@ export class Collection<F extends Fields> extends Opaque {
     (values: Partial<Row<F>>): Row<F> | undefined;
     <Name extends UniqueName<F>>(name: Name, value: Row<F>[Name & keyof Row<F>]): Row<F> | undefined;
   } = (by: string | Partial<Row<F>>, value?: unknown) =>
-    claimantsOf(this.#parts, typeof by === 'string' ? { [by]: value } : by)[0] as Row<F> | undefined;
+    claimantsOf(this.#readable, typeof by === 'string' ? { [by]: value } : by)[0] as Row<F> | undefined;
 
   /** Returns the live value of one row. */
   readonly row = (id: string): Live<Row<F> | undefined> =>
-    this.#values.get(
+    this.#readable.values.get(
       `row ${id}`,
       () => new LiveValue(() => this.#table.get(id)?.row as Row<F> | undefined, this.#table.cursor(String(id)).follow),
     );
@@ -168,7 +171,7 @@ export class Collection<F extends Fields> extends Opaque {
     options: QueryOptions<F> & Including<I> = {},
   ): Query<RowWith<F, I>> => {
     warnOfUndefined(this.definition, whereIn(options));
-    return this.#values.get(`query ${keyOfQuery(options)}`, () => {
+    return this.#readable.values.get(`query ${keyOfQuery(options)}`, () => {
       const { include, ...rest } = options;
       const sorted = this.#sorted(planOf(this.definition, rest as QueryOptions<Fields>));
       return new LiveQuery(sorted, this.includes(include)?.over(sorted.rows, sorted.cursor.follow));
@@ -178,7 +181,7 @@ export class Collection<F extends Fields> extends Opaque {
   /** Like `query`, but the live value also has the cursor of the next page. Throws `InvalidOption`. */
   readonly page = <I extends Include = Nothing>(options: PageOptions<F> & Including<I>): Live<Page<RowWith<F, I>>> => {
     warnOfUndefined(this.definition, options?.where);
-    return this.#values.get(`page ${keyOfQuery(options)}`, () => {
+    return this.#readable.values.get(`page ${keyOfQuery(options)}`, () => {
       const { include, ...rest } = options ?? {};
       const sorted = this.#sorted(planOfPage(this.definition, rest as PageOptions<Fields>));
       const page = new LiveValue(sorted.page, sorted.cursor.follow);
@@ -189,7 +192,7 @@ export class Collection<F extends Fields> extends Opaque {
   /** Returns the live number of matching rows. Equal options give the same object. Throws `InvalidOption`. */
   readonly count = (options: CountOptions<F> = {}): Live<number> => {
     warnOfUndefined(this.definition, whereIn(options));
-    return this.#values.get(`count ${keyOfQuery(options)}`, () => {
+    return this.#readable.values.get(`count ${keyOfQuery(options)}`, () => {
       const plan = planOfCount(this.definition, options as CountOptions<Fields>);
       return liveCount(this.#table, plan, this.#indexes.finderOf(plan, 'ids'));
     });
@@ -201,7 +204,7 @@ export class Collection<F extends Fields> extends Opaque {
    */
   readonly sum = (name: NumberName<F>, options: CountOptions<F> = {}): Live<number> => {
     warnOfUndefined(this.definition, whereIn(options));
-    return this.#values.get(`sum ${keyOfQuery([name, options])}`, () => {
+    return this.#readable.values.get(`sum ${keyOfQuery([name, options])}`, () => {
       const plan = planOfSum(this.definition, name, options as CountOptions<Fields>);
       return liveSum(this.#table, plan, this.#indexes.finderOf(plan, 'ids'), name);
     });
@@ -230,7 +233,7 @@ export class Collection<F extends Fields> extends Opaque {
   }
 
   #sorted(plan: QueryPlan): Sorted {
-    return new Sorted(this.#table, plan, this.#indexes.finderOf(plan, 'rows'));
+    return new Sorted(this.#readable.table, plan, this.#indexes.finderOf(plan, 'rows'));
   }
 
   /**
@@ -248,7 +251,7 @@ export class Collection<F extends Fields> extends Opaque {
       const { stored, shown } = registerOf(this.targetOf(id), column);
       return shown === undefined ? stored : editableOf(column, shown);
     };
-    return this.#values.get(`field ${keyOfQuery([id, name])}`, () => {
+    return this.#readable.values.get(`field ${keyOfQuery([id, name])}`, () => {
       const cursor = this.#table.cursor(String(id));
       let value: unknown;
       return new LiveValue(() => {
@@ -275,7 +278,7 @@ export class Collection<F extends Fields> extends Opaque {
 
   /** Returns the live conflicts of a row. The object is empty if it has none, or if there is no such row. */
   readonly conflicts = (id: string): Live<Conflicts<F>> =>
-    this.#values.get(`conflicts ${id}`, () => liveConflicts(this.#table, id)) as Live<Conflicts<F>>;
+    this.#readable.values.get(`conflicts ${id}`, () => liveConflicts(this.#table, id)) as Live<Conflicts<F>>;
 
   /**
    * The stored rows that do not fit the schema, by id. They stay in the store. Other reads show such a row with
@@ -283,7 +286,7 @@ export class Collection<F extends Fields> extends Opaque {
    * cascading reference leads to no row.
    */
   get problems(): Live<readonly Problem[]> {
-    return this.#values.get('problems', () => liveProblems(this.#table));
+    return this.#readable.values.get('problems', () => liveProblems(this.#table));
   }
 
   /**
@@ -291,7 +294,9 @@ export class Collection<F extends Fields> extends Opaque {
    * stay visible, and leave this list when either row is changed or deleted.
    */
   get duplicates(): Live<readonly Duplicate<Row<F>>[]> {
-    return this.#values.get('duplicates', () => liveDuplicates(this.#parts)) as Live<readonly Duplicate<Row<F>>[]>;
+    return this.#readable.values.get('duplicates', () => liveDuplicates(this.#parts)) as Live<
+      readonly Duplicate<Row<F>>[]
+    >;
   }
 
   /**
@@ -299,7 +304,7 @@ export class Collection<F extends Fields> extends Opaque {
    * whose parent is missing or trashed too. Throws `InvalidOption` if the collection has no trash.
    */
   get trashed(): Live<readonly TrashedRow<Row<F>>[]> {
-    return this.#values.get('trashed', () => liveTrash(this.#parts)) as Live<readonly TrashedRow<Row<F>>[]>;
+    return this.#readable.values.get('trashed', () => liveTrash(this.#parts)) as Live<readonly TrashedRow<Row<F>>[]>;
   }
 
   /** Calls `listener` with all rows at once, and then with the rows that each step changes. Returns a function that stops it. */
@@ -321,7 +326,7 @@ export class Collection<F extends Fields> extends Opaque {
     const fields = insertEdits(definition, map, values);
     const edits = editsOfInsert(map, id, fields);
     // An earlier row with this id may have left fields behind.
-    const mayBeUsed = isProvided && this.#table.hub.source.rowAt?.(map)?.records.length !== 0;
+    const mayBeUsed = isProvided && this.#readable.table.hub.source.rowAt?.(map)?.records.length !== 0;
     const removals = mayBeUsed ? removalsUnder(this.#host, map) : [];
     // The view may still show a row that is deleted in the store.
     const mayExist = removals.length > 0 || (mayBeUsed && this.#table.exists(id));
@@ -377,7 +382,7 @@ export class Collection<F extends Fields> extends Opaque {
   /** Moves a row in the manual order. Does nothing if there is no such row. Throws `ItemUnknown`, `InvalidOption`. */
   readonly move = (id: string, placement: Placement): Write => {
     const after = afterIn(placement);
-    this.#parts.titles.keep(id);
+    this.#readable.titles.keep(id);
     return this.#edit(id, after === id || !this.#table.exists(id) ? [] : this.#place(id, after));
   };
 
@@ -390,7 +395,7 @@ export class Collection<F extends Fields> extends Opaque {
    */
   readonly delete = (id: string): Write => {
     if (!isId(id)) return this.#host.write([]);
-    this.#parts.titles.keep(id);
+    this.#readable.titles.keep(id);
     return (this.definition.trash === undefined ? deleteRow : trashRow)(this.#host, this.#parts, id);
   };
 
@@ -398,24 +403,24 @@ export class Collection<F extends Fields> extends Opaque {
    * Takes a row out of the trash, which also shows what was hidden with it. Does nothing if the row is not in the trash. Throws
    * `NotFound` if it was purged or never existed, `InvalidOption` if the collection has no trash, and the errors of any write.
    */
-  readonly restore = (id: string): Write => restoreRow(this.#host, this.#parts, id);
+  readonly restore = (id: string): Write => restoreRow(this.#host, this.#readable, id);
 
   /**
    * Deletes a row of the trash for good, with its documents and files. Members then remove its children. It cannot be undone, and
    * does nothing if the row is not in the trash. Throws `InvalidOption` inside a batch or without a trash, and the errors of any write.
    */
-  readonly purge = (id: string): Write => purgeRow(this.#host, this.#parts, id);
+  readonly purge = (id: string): Write => purgeRow(this.#host, this.#readable, id);
 
   /**
    * Purges many rows, as to empty the trash, and notifies each live value once. It writes batches of up to 100 rows, and resolves
    * with their receipts. A member refuses each batch as a whole. Throws like `purge`.
    */
   readonly purgeMany = (ids: readonly string[]): Promise<Receipt[]> =>
-    Promise.all(purgeRows(this.#host, this.#parts, ids));
+    Promise.all(purgeRows(this.#host, this.#readable, ids));
 
   /** Internal. */
   targetOf(id: string): Target {
-    const table = this.#table;
+    const { table } = this.#readable;
     // A row that the table has not read was never shown, and the table would never forget its readings.
     const readings = table.hasRead(id) ? table.readings : new Readings();
     const map = table.pathOf(id);

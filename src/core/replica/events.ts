@@ -19,11 +19,11 @@ import { isJoining } from '../sync/rounds/joining-round.ts';
 import type { Link } from '../sync/link.ts';
 import type { ReceiveHooks } from '../sync/receiver.ts';
 import type { ComponentEvents, Components } from './components.ts';
-
-export type ChangeListener = (path: Path, before: StoredRecord, after: StoredRecord) => void;
 import { dispatch } from './dispatch.ts';
 import type { Peer } from './links/peer.ts';
 import { RECOVERING } from './checks/contents.ts';
+
+export type ChangeListener = (path: Path, before: StoredRecord, after: StoredRecord) => void;
 
 export class Events implements ComponentEvents {
   readonly #parts: Components;

@@ -45,8 +45,8 @@ export interface NodeCopy<Handle = unknown> extends RunningCopy {
   repair(signal: AbortSignal | undefined): Promise<string | undefined>;
   /** Commits pending writes and refuses new ones. Never rejects. */
   close(): Promise<void>;
-  /** Returns a new handle, which calls `release` when it is closed. */
-  open(release: () => void): Handle;
+  /** Returns a new handle, which calls `release` when it is closed. Unless `isSloppy`, it reads only data that has arrived. */
+  open(release: () => void, isSloppy?: boolean): Handle;
 }
 
 /** What a backup needs from a running member. The reads reject with `QuorumNotReached`. */

@@ -44,7 +44,6 @@ import {
 import { QUORUM_TIMEOUT_MS } from '../node/limits.ts';
 import { type Node, now } from '../node/node.ts';
 import type { Replication } from '../node/write.ts';
-import { notArrived } from './arrival.ts';
 import type { Driver } from './driver.ts';
 import { LoadTurns } from './load-turns.ts';
 import { NameWatch } from './name-watch.ts';
@@ -303,24 +302,24 @@ export class MemberSpaces<Handle = unknown> implements SpacesOperator {
     const { sloppy = false } = options;
     check('sloppy', sloppy, typeof sloppy === 'boolean', 'true or false');
     return this.#pin(name, { ...options, user }, (copy, release) =>
-      sloppy || copy.arrival.check() ? copy.open(release) : this.#openOnArrival(name, copy, release, options),
+      sloppy || copy.arrival.isOver ? copy.open(release, sloppy) : this.#openOnArrival(copy, release, options),
     );
   }
 
   /** Without `timeoutMs`, it waits for as long as data keeps arriving. */
-  async #openOnArrival(name: string, copy: NodeCopy<Handle>, release: () => void, wait: SpacesWait): Promise<Handle> {
+  async #openOnArrival(copy: NodeCopy<Handle>, release: () => void, wait: SpacesWait): Promise<Handle> {
     const { arrival } = copy;
     const { timeoutMs = QUORUM_TIMEOUT_MS, signal } = wait;
-    const hasArrived = (): boolean => {
+    const isOver = (): boolean => {
       if (copy.failure !== undefined) throw copy.failure;
-      return arrival.check();
+      return arrival.isOver;
     };
     try {
       for (let before = arrival.progress; ; before = arrival.progress) {
-        if ((await this.running.until(hasArrived, { timeoutMs, signal })) || arrival.check(true))
-          return copy.open(release);
-        if (wait.timeoutMs !== undefined || arrival.progress === before) throw notArrived(name);
+        if ((await this.running.until(isOver, { timeoutMs, signal })) || arrival.isReadable) break;
+        if (wait.timeoutMs !== undefined || arrival.progress === before) break;
       }
+      return copy.open(release);
     } catch (error) {
       release();
       throw error;

@@ -14,8 +14,7 @@ export interface SpacesWait {
 
 export interface OpenSpaceOptions extends SpacesWait {
   /**
-   * On a member: opens the space at once, even if it has not received it. Reads may then miss data, so use it for writes
-   * that need no earlier value.
+   * On a member: opens the space at once, and reads it even if no holder has sent it. Reads may then miss data.
    */
   readonly sloppy?: boolean | undefined;
 }

@@ -116,6 +116,7 @@ export class SpaceCopy implements NodeCopy, SharedCopy {
       this.#replica = new SpaceReplica(this.space.replica);
       const { node, storage, context } = this.space;
       this.arrival = new Arrival({
+        name,
         node,
         holders: () => parts.holders(),
         isServing: () => isServing(parts, node.id),
@@ -321,10 +322,10 @@ export class SpaceCopy implements NodeCopy, SharedCopy {
     if (this.#hasHandles || this.#hasLeaves || this.isDirty) await this.space.close().catch(() => {});
   }
 
-  open(release: () => void): ApiSpace {
+  open(release: () => void, isSloppy = false): ApiSpace {
     if (!this.#hasHandles) this.space.context.opened();
     this.#hasHandles = true;
-    const space = new SpaceHandle(this, release);
+    const space = new SpaceHandle(this, release, isSloppy ? undefined : this.arrival.checkReadable);
     return { store: space, release: () => void space.close().catch(() => {}) };
   }
 }

@@ -44,9 +44,9 @@ export interface SharedCopy {
 export class SpaceHandle extends SpaceApi implements Space {
   readonly name: string;
 
-  /** `release` is called when the handle has closed. */
-  constructor(copy: SharedCopy, release: () => void) {
-    super(new HandleBackend(copy, release));
+  /** `release` is called when the handle has closed. `checkReadable` throws while the copy lacks the space's data. */
+  constructor(copy: SharedCopy, release: () => void, checkReadable?: () => void) {
+    super(new HandleBackend(copy, release, checkReadable));
     this.name = copy.name;
   }
 
@@ -79,8 +79,8 @@ class HandleBackend implements SpaceBackend {
     () => this.#close(),
   );
 
-  constructor(copy: SharedCopy, release: () => void) {
-    this.host = new SpaceHandleHost(copy);
+  constructor(copy: SharedCopy, release: () => void, checkReadable: (() => void) | undefined) {
+    this.host = new SpaceHandleHost(copy, checkReadable);
     this.#copy = copy;
     this.#release = release;
   }
@@ -134,10 +134,12 @@ class HandleBackend implements SpaceBackend {
   }
 
   async *backup(options: BackupOptions): AsyncGenerator<Uint8Array, void> {
+    this.host.checkReadable?.();
     yield* this.#open.backup(options);
   }
 
   async *export(options: ExportOptions): AsyncGenerator<ExportedItem, void> {
+    this.host.checkReadable?.();
     yield* this.#open.export(options);
   }
 
@@ -239,10 +241,12 @@ class HandleBackend implements SpaceBackend {
 class SpaceHandleHost implements WritingHost {
   isClosed = false;
   readonly positions = positions;
+  readonly checkReadable: (() => void) | undefined;
   readonly #copy: SharedCopy;
 
-  constructor(copy: SharedCopy) {
+  constructor(copy: SharedCopy, checkReadable: (() => void) | undefined) {
     this.#copy = copy;
+    this.checkReadable = checkReadable;
   }
 
   checkOpen(): void {
@@ -255,6 +259,12 @@ class SpaceHandleHost implements WritingHost {
     return this.#copy.space.host;
   }
 
+  get #readable(): WritingHost {
+    const host = this.#open;
+    this.checkReadable?.();
+    return host;
+  }
+
   get context(): SpaceContext | undefined {
     return this.#copy.space.host.context;
   }
@@ -264,11 +274,11 @@ class SpaceHandleHost implements WritingHost {
   }
 
   get lists(): Lists | undefined {
-    return this.#open.lists;
+    return this.#readable.lists;
   }
 
   get stocks(): WritingHost['stocks'] {
-    return this.#open.stocks;
+    return this.#readable.stocks;
   }
 
   taking(attempt: () => unknown): Write {
@@ -276,11 +286,11 @@ class SpaceHandleHost implements WritingHost {
   }
 
   entries(path: Path): readonly Entry[] {
-    return this.#open.entries(path);
+    return this.#readable.entries(path);
   }
 
   scan(start: Path, end: Path, reverse?: boolean): Iterable<readonly [Path, readonly Entry[]]> {
-    return this.#open.scan(start, end, reverse);
+    return this.#readable.scan(start, end, reverse);
   }
 
   nowMs(): number {
@@ -296,7 +306,7 @@ class SpaceHandleHost implements WritingHost {
   }
 
   removeUnder(prefix: Path, writeOptions?: ResolvedWriteOptions): Write {
-    return this.#open.removeUnder(prefix, writeOptions);
+    return this.#readable.removeUnder(prefix, writeOptions);
   }
 
   batch(compose: () => unknown, writeOptions?: ResolvedWriteOptions): Write {

@@ -57,6 +57,8 @@ export type WritingHost = Pick<
   pageOfRows?(start: Path, end: Path): RowRecords[] | undefined;
   askRules?(writeOptions: ResolvedWriteOptions): void;
   taking?(attempt: () => unknown): Write;
+  /** Throws `SpaceUnavailable` in a member's handle of a space that it has yet to receive. */
+  readonly checkReadable?: (() => void) | undefined;
   /** True for a closed handle of a space. Other handles may still write to the space. */
   readonly isClosed?: boolean;
   /** In a follower tab: the edits that reads show although the mirror lacks them. */

@@ -127,6 +127,10 @@ class HostWithWriteOptions implements ViewHost {
     return this.#store.context;
   }
 
+  get checkReadable(): WritingHost['checkReadable'] {
+    return this.#store.checkReadable;
+  }
+
   get lists(): Lists | undefined {
     return this.#store.lists;
   }

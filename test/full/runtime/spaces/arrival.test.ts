@@ -1,6 +1,7 @@
 /** A member never shows a space that it has not received as empty, and says how fresh its copy is. */
 import { expect, test } from 'vitest';
 import { Client } from '../../../../src/api/client/index.ts';
+import { collection, defineCollection } from '../../../../src/app/collections/index.ts';
 import type { Store } from '../../../../src/index.ts';
 import { holdersOf, openCluster, openMember } from '../../../support/features/spaces.ts';
 import { run } from '../../../support/processes/cli-process.ts';
@@ -18,18 +19,57 @@ async function read(store: Store): Promise<unknown> {
   return space.register('plan').get();
 }
 
-test('a member that is no holder opens a space with its data, or not at all', async () => {
+test('a member that is no holder reads a space with its data, and goes on when the holder is off', async () => {
   const { holders, others } = holdersOf(await openCluster(2, { copies: 1 }), 'a');
   const [holder, guest] = [...holders, ...others] as [Store, Store];
   await write(holder, 'all');
-  expect(await read(guest)).toBe('paid');
+  await using space = await guest.space('a');
+  expect(space.register('plan').get()).toBe('paid');
 
   await holder.close();
   await until(() => guest.status().links.length === 0);
-  expect(await guest.space('a', { timeoutMs: 50 }).catch(codeOf)).toBe('SpaceUnavailable');
+  expect(await read(guest)).toBe('paid');
+  expect(space.status().freshness?.state).toBe('stale');
+});
+
+test('while all holders are off, a space takes writes, and is read once one is back', async () => {
+  const dirs = [temporaryDir(), temporaryDir()];
+  const members = await openCluster(2, { copies: 1, each: (i) => ({ dir: dirs[i] as string }) });
+  const { holders, others } = holdersOf(members, 'a');
+  const [holder, guest] = [...holders, ...others] as [Store, Store];
+  await write(holder, 'all');
+  await holder.close();
+  await until(() => guest.status().links.length === 0);
+
+  await using space = await guest.space('a');
+  const rows = collection(space, defineCollection('rows', { title: '' }));
+  await space.register('note').set('new');
+  await space.set('tags').add('red');
+  await space.map('user').field('name').register().set('Ann');
+  await space.with({ w: 'one', sloppy: true }).counter('visits').add(1);
+  await rows.insert({ title: 'Tea' });
+  const calls = [
+    () => space.register('plan').get(),
+    () => [...space.keys()],
+    () => space.list('list').length,
+    () => space.stock('teapot').get(),
+    () => space.delete('plan'),
+    () => space.export().next(),
+    () => rows.get('main'),
+    () => collection(space.with({ w: 'one' }), rows.definition).get('main'),
+    () => rows.update('main', { title: 'Trial' }),
+    () => rows.query().get(),
+    () => rows.insert({ id: 'main', title: 'Trial' }),
+  ];
+  const codes = await Promise.all(calls.map((call) => Promise.resolve().then<unknown>(call).catch(codeOf)));
+  expect(codes).toEqual(calls.map(() => 'SpaceUnavailable'));
   await using sloppy = await guest.space('a', { sloppy: true });
-  await sloppy.counter('visits').add(1);
-  expect(sloppy.status().freshness?.state).toBe('stale');
+  expect(sloppy.counter('visits').get()).toBe(1);
+
+  await openMember({ dir: dirs[members.indexOf(holder)] as string }, [guest]);
+  await space.synced();
+  expect([space.register('plan').get(), space.register('note').get()]).toEqual(['paid', 'new']);
+  expect(rows.query().get()).toMatchObject([{ title: 'Tea' }]);
 });
 
 test('a holder that was off, and a member that has just joined, wait for a space that they lack', async () => {

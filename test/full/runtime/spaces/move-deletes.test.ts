@@ -126,7 +126,7 @@ test('a delete during an interrupted move is carried, but not that of a later va
   const store = await openOne();
   const space = await store.space('t');
   await fill(store);
-  vi.spyOn(transferOf(space as Store), 'replicated').mockRejectedValueOnce(new Error('killed'));
+  vi.spyOn(transferOf(space as unknown as Store), 'replicated').mockRejectedValueOnce(new Error('killed'));
   await expect(move(store)).rejects.toThrow();
   await empty(store);
   await move(store);
