@@ -67,6 +67,7 @@ const REQUESTS: readonly (readonly [request: string, status: number, body?: obje
   ['GET /find', 200],
   ['POST /import', 200, { items: [{ key: 'c', type: 'register', value: 1 }] }],
   ['GET /usage', 200],
+  ['GET /freshness', 200],
   ['GET /rights', 200],
   ['GET /schema', 200],
   ['POST /collection/import', 200, { collection: 'notes', rows: [{ id: 'a', values: {} }], isDryRun: true }],
