@@ -77,6 +77,15 @@ export async function decline({ json, yes, ...options }: NodeOptions & { readonl
   await (json ? printJson({ recovery }) : print('Declined. Devices give the data up when they connect.'));
 }
 
+export async function resume(user: string, { json, ...options }: NodeOptions): Promise<void> {
+  const client = connect(options);
+  await client.recovery.status();
+  const wasSuspended = (await client.status()).suspended?.some((each) => each.user === user) === true;
+  await client.recovery.resume(user);
+  if (json) return printJson({ user, wasSuspended });
+  await print(`${oneLine(user)} ${wasSuspended ? 'is no longer suspended' : 'was not listed as suspended'}.`);
+}
+
 export async function status({ json, ...options }: NodeOptions): Promise<void> {
   const client = connect(options);
   // This call refuses a token without mode admin, for which the status would only leave out the list.

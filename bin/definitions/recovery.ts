@@ -50,4 +50,13 @@ docs/lan/RECOVERY.md.`,
     .option('-y, --yes', 'do not ask for confirmation')
     .addHelpText('after', examples('hearsay recovery decline'))
     .action(async (options: NodeOptions) => (await recovery()).decline(options));
+
+  nodeCommand(
+    commands,
+    'resume',
+    "End the suspension of a user's rights. First repeat the changes that the backup lacks.",
+  )
+    .argument('<user>', 'the id that "recovery status" lists')
+    .addHelpText('after', examples('hearsay recovery resume ann'))
+    .action(async (user: string, options: NodeOptions) => (await recovery()).resume(user, options));
 }

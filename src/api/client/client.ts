@@ -96,6 +96,7 @@ export interface RemoteRecovery {
   open(options?: RecoveryOptions & CallOptions): Promise<RecoveryStatus | null>;
   close(options?: CallOptions): Promise<RecoveryStatus | null>;
   decline(options?: CallOptions): Promise<RecoveryStatus | null>;
+  resume(user: string, options?: CallOptions): Promise<RecoveryStatus | null>;
 }
 
 /** The node ends these calls after about 30 seconds. */
@@ -228,6 +229,7 @@ export class Client extends RemoteSpace {
       },
       close: ({ signal } = {}) => send('DELETE', { signal }),
       decline: ({ signal } = {}) => send('POST', { signal }, '/v1/recovery/decline'),
+      resume: (user, { signal } = {}) => send('POST', { body: { user }, signal }, '/v1/recovery/resume'),
     };
   }
 

@@ -27,7 +27,7 @@ export const suspendedText = (all: readonly SuspendedRight[]): string =>
   `The rights of ${counted(userCountOf(all), 'user')} are suspended, because they were changed after the backup.`;
 
 export const SUSPENDED_ADVICE =
-  'Repeat each change in your app. If the restored right is correct, run "hearsay spaces reauthorize --user USER".';
+  'Repeat each change in your app. Then run "hearsay recovery resume USER" for those who are still listed.';
 
 /** A longer list is cut. */
 const NAMED_MAX = 5;

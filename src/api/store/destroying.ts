@@ -7,6 +7,7 @@ import type { OrderedStore } from '../../../crdts/ordered/store.ts';
 import { check } from '../../platform/system/checks.ts';
 import type { Node } from '../../runtime/node/node.ts';
 import type { Config } from '../../runtime/options/options.ts';
+import { lastCopyCountIn } from '../../core/replica/recovery/kept-data.ts';
 import { FINAL, LACKING, WITHHELD, WITHHELD_END } from '../../core/replica/outcomes/withholding.ts';
 import type { SpaceContext } from './space/context.ts';
 import { REFUSED, UNLISTED } from '../../core/replica/outcomes/stored-refusals.ts';
@@ -84,7 +85,9 @@ export function checkReturned(count: number): void {
 /** Like `checkSent`, for a node's writes. That includes those that were listed as unsaved and that the app has not dismissed. */
 export function checkAllSent(node: Node, others = 0): void {
   const { store } = node.subject().engine;
-  checkSent(others + node.delivery.unsentCount() + withheldCountIn(store) + refusedCountIn(store));
+  checkSent(
+    others + (node.delivery.unsentCount() || lastCopyCountIn(store)) + withheldCountIn(store) + refusedCountIn(store),
+  );
 }
 
 export const refusedCountIn = (store: OrderedStore): number => [...store.range(REFUSED, REFUSED + UNLISTED)].length;

@@ -29,6 +29,11 @@ export interface RecoveryOperator {
    * connect within 30 days. Throws `StorageFull`, `StorageClosed`.
    */
   decline(): Promise<void>;
+  /**
+   * Ends the suspension of this user's rights (`status().suspended`), so that `authorize` decides again. First repeat the
+   * changes that the backup lacks. Throws `InvalidOption`, `StorageFull`, `StorageClosed`.
+   */
+  resume(user: string): Promise<void>;
 }
 
 export interface RecoveryStatus {

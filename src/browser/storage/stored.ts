@@ -13,6 +13,7 @@ import { PendingRemovals } from '../../core/replica/data/pending-removals.ts';
 import { Database, denied, isCleared } from '../../platform/storage/indexeddb/indexeddb-frames.ts';
 import { userOf } from '../../runtime/leaves/sign-in.ts';
 import { UnsentWrites } from '../../runtime/leaves/unsent-writes.ts';
+import { lastCopyCountIn } from '../../core/replica/recovery/kept-data.ts';
 import { Mirror } from '../follower/mirror.ts';
 import { fileEntries } from './file-entries.ts';
 import { rescued } from './rescue.ts';
@@ -62,7 +63,9 @@ export async function readStored(name: string): Promise<Stored> {
     // No member acknowledges the writes of a lost space. They count until they are dismissed, as in its tally.
     isLost = savedIdentity(engine.store)?.interests?.length === 0;
     written = (isLost ? 0 : new UnsentWrites(engine, () => false).count) + new PendingRemovals(engine).size;
-    other = isLost ? [...withheldIn(engine.store)].length : withheldCountIn(engine.store);
+    other = isLost
+      ? [...withheldIn(engine.store)].length
+      : withheldCountIn(engine.store) + lastCopyCountIn(engine.store);
     other += refusedCountIn(engine.store);
     for (const { tab, writes } of rescued(name, storeId, NO_TAB))
       other += writes.filter(({ number }) => number > (marks.get(tab) ?? 0)).length;

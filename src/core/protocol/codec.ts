@@ -216,9 +216,10 @@ function itemsOf(m: Message): unknown[] {
     case 'refusal':
     case 'unsettled':
     case 'declined':
-    case 'keeping':
     case 'held':
       return [m.shard, m.dots];
+    case 'keeping':
+      return [m.shard, m.dots, m.isHidden];
     case 'postponed':
       return [m.shard, m.dots, m.members];
     case 'check':
@@ -493,9 +494,10 @@ function read(type: Message['type'], items: Items): Message {
     case 'refusal':
     case 'unsettled':
     case 'declined':
-    case 'keeping':
     case 'held':
       return { type, shard: items.count(), dots: items.bytes() };
+    case 'keeping':
+      return { type, shard: items.count(), dots: items.bytes(), isHidden: items.flag() };
     case 'postponed':
       return { type, shard: items.count(), dots: items.bytes(), members: items.ids(LINKED_MAX) };
     case 'check':

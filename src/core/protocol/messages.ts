@@ -353,11 +353,16 @@ export interface Declined {
   readonly dots: Uint8Array;
 }
 
-/** From a leaf: it keeps saved data that the member lacks, such as `dots`. Empty `dots` end that. Replaces the last one. */
+/**
+ * From a leaf: it keeps saved data that the member lacks, such as `dots`. Empty `dots` end that. Replaces the last one.
+ * A member sends it back once it knows that all members lack that data.
+ */
 export interface Keeping {
   readonly type: 'keeping';
   readonly shard: number;
   readonly dots: Uint8Array;
+  /** The leaf has lost the right to all that data. */
+  readonly isHidden: boolean;
 }
 
 /** From a member to a leaf that has sent `keeping`: it has neither stored nor reverted `dots`. No round on this link completes them. */

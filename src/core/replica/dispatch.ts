@@ -120,8 +120,6 @@ function handle(parts: Components, peer: Peer, message: Message, number: number,
     case 'held':
       checkIsMember(link);
       return sender.held(decodeClock(message.dots));
-    case 'keeping':
-      return parts.roleHooks.recovery?.keeping(link, readClock(link, message.dots));
     case 'given-up':
       checkIsMember(link);
       if (parts.core.role === 'leaf') link.declinedWindow = hex(message.window);
@@ -163,6 +161,7 @@ function handle(parts: Components, peer: Peer, message: Message, number: number,
       return parts.roleHooks.handle(peer, message, now);
     case 'ask-stable':
     case 'buckets':
+    case 'keeping':
     case 'linked':
     case 'rights-notes':
     case 'seat':

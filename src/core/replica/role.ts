@@ -95,6 +95,7 @@ export type RoleMessage = Extract<
       | 'fetch'
       | 'fetched'
       | 'holds'
+      | 'keeping'
       | 'linked'
       | 'rights-notes'
       | 'seat'

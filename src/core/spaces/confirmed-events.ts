@@ -2,7 +2,7 @@
  * The events that a leaf's copy of a space has from the cluster, or that the cluster has confirmed as saved. If the holders
  * lack one of them, the cluster has lost history, and the leaf must not erase its copy (runtime/spaces/leaves/known-rights.ts).
  *
- * Some events stay lost for good, such as another user's writes after a restore without a recovery window. They would keep
+ * Some events stay lost for good, such as those that a recovery window could not take back, or that were given up. They would keep
  * the leaf from ever erasing the space. So it notes the events of others that members lacked while they admitted it, and
  * leaves those out.
  *

@@ -169,6 +169,8 @@ export class Link {
   declinedWindow: string | null = null;
   /** The dots of the leaf's latest `keeping`. Null while it keeps nothing. */
   keeps: Clock | null = null;
+  /** Whether they are all in hidden records. No refusal can erase those, so none is held back. */
+  keepsOnlyHidden = false;
   /** The leaf's events that the member has held back on this link (rules/compensation/declines.ts and sender.ts add them). */
   readonly held = new Clock();
 

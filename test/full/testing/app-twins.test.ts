@@ -9,9 +9,7 @@ const WITHOUT_WINDOW = {
   patches: [['testing/app/twins/members', '{ copies, recovery }', '{ copies }']] satisfies Patch[],
 };
 const KEEPS_NOTHING = {
-  patches: [
-    ['core/sync/author-wait', 'const lost = peer.behind.minus(this.#givenUp.dots);', 'const lost = new Clock();'],
-  ] satisfies Patch[],
+  patches: [['core/sync/author-wait', 'peer.behind.minus(this.#givenUp.dots)', 'new Clock()']] satisfies Patch[],
 };
 const load = await bundleMutants<typeof twins, typeof WITHOUT_WINDOW>('test/support/test-app/twin-settings.ts', [
   WITHOUT_WINDOW,

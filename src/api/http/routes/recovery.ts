@@ -82,6 +82,17 @@ export const RECOVERY_ROUTES: readonly Route[] = [
     codes: ['StorageFull', 'StorageReadOnly'],
     handle: (call) => answerAfter(call, (recovery) => recovery.decline()),
   },
+  {
+    method: 'POST',
+    path: '/v1/recovery/resume',
+    /** `authorize` then decides again. First repeat the changes that the backup lacks. */
+    summary: "End the suspension of a user's rights",
+    needs: 'admin',
+    body: object({ user: TEXT }),
+    answer: ANSWER,
+    codes: ['InvalidOption', 'StorageFull', 'StorageReadOnly'],
+    handle: (call) => answerAfter(call, (recovery) => recovery.resume((call.body as { user: string }).user)),
+  },
 ];
 
 async function answerAfter({ store }: Call, change: (recovery: RecoveryOperator) => unknown): Promise<Answer> {

@@ -7,6 +7,7 @@
 import type { OrderedStore } from '../../../../crdts/ordered/store.ts';
 import { REFUSED, UNLISTED } from '../../../core/replica/outcomes/stored-refusals.ts';
 import { FINAL, LACKING, WITHHELD, WITHHELD_END } from '../../../core/replica/outcomes/withholding.ts';
+import { lastCopyCountIn } from '../../../core/replica/recovery/kept-data.ts';
 import type { DeviceStatus, Tally, UnsavedCounts } from '../../types/device.ts';
 import type { LocalSpace } from '../space/local-space.ts';
 import { withheldIn } from '../space/withheld-items.ts';
@@ -43,8 +44,9 @@ export class Tallier {
     if (node.failure !== undefined) return undefined;
     if (node.state === 'closed') return this.#last;
     // The unsent writes of a lost space are listed as withheld, from their commit on.
+    const written = state === 'held' || replica.isDirty ? node.delivery.unsentCount() : 0;
     const unsent =
-      (state === 'held' || replica.isDirty ? node.delivery.unsentCount() : 0) + unwrittenCountOf(this.#space);
+      written + unwrittenCountOf(this.#space) || (state === 'held' ? lastCopyCountIn(replica.engine.store) : 0);
     if (this.#countedAt === forgetCount && this.#last?.unsent === unsent && this.#last.state === state)
       return this.#last;
     this.#countedAt = forgetCount;

@@ -1,4 +1,5 @@
 /** Opens, closes and declines a member's recovery window, and adds its progress to the status (src/core/replica/recovery/). */
+import type { Edit } from '../../../../crdts/engine/engine.ts';
 import {
   isWindowOpen,
   type RecoveryDevice,
@@ -9,7 +10,14 @@ import {
   WINDOW_MS_MAX,
   windowIn,
 } from '../../../core/cluster/recovery-window.ts';
-import { ASK, DOUBTS, type SuspendedRight, suspendedIn } from '../../../core/cluster/rights-changes.ts';
+import {
+  ASK,
+  DOUBTS,
+  SETTLED,
+  settle,
+  type SuspendedRight,
+  suspendedIn,
+} from '../../../core/cluster/rights-changes.ts';
 import {
   type Attempt,
   clearList,
@@ -66,7 +74,7 @@ export function memberRecovery(space: LocalSpace, randomBytes: (count: number) =
   let suspended: SuspendedRight[] | undefined;
   if (config.keyring !== null) replica.recovery?.rightsNotes.sealWith(noteCipherOf(config.keyring));
   replica.changeListeners.add((path) => {
-    if (path.startsWith(DOUBTS) || path.startsWith(ASK)) suspended = undefined;
+    if ([ASK, DOUBTS, SETTLED].some((prefix) => path.startsWith(prefix))) suspended = undefined;
     if (path.startsWith(TURNED_AWAY)) turnedAway = undefined;
     if (path === WINDOW) shown = undefined;
     isOutdated ||= last !== undefined && concernsDevices(path);
@@ -82,9 +90,9 @@ export function memberRecovery(space: LocalSpace, randomBytes: (count: number) =
     return last.progress;
   };
 
-  const write = async (window: RecoveryWindow): Promise<void> => {
+  const write = async (edit: Edit): Promise<void> => {
     node.checkGuards();
-    node.change((_, at) => replica.admin.writeSystem(setWindow(window), at));
+    node.change((_, at) => replica.admin.writeSystem(edit, at));
     await node.disk.limited(node.flush());
   };
 
@@ -92,7 +100,7 @@ export function memberRecovery(space: LocalSpace, randomBytes: (count: number) =
     const openedAtMs = Date.now();
     const closesAtMs = openedAtMs + durationMs;
     node.change((_, at) => clearList(replica.engine).map((edit) => replica.admin.writeSystem(edit, at)));
-    return write({ id: hex(randomBytes(8)), openedAtMs, closesAtMs, isClosed: true, users: null, outcome });
+    return write(setWindow({ id: hex(randomBytes(8)), openedAtMs, closesAtMs, isClosed: true, users: null, outcome }));
   };
 
   const operator: RestoringOperator = {
@@ -105,7 +113,7 @@ export function memberRecovery(space: LocalSpace, randomBytes: (count: number) =
       const { id, openedAtMs } =
         before !== null && isWindowOpen(before, nowMs) ? before : { id: hex(randomBytes(8)), openedAtMs: nowMs };
       const closesAtMs = nowMs + durationMs;
-      await write({ id, openedAtMs, closesAtMs, isClosed: false, users });
+      await write(setWindow({ id, openedAtMs, closesAtMs, isClosed: false, users }));
       config.logger.warn({ closesAt: new Date(closesAtMs).toISOString(), users }, 'the recovery window is open');
     },
     close: async () => {
@@ -113,7 +121,7 @@ export function memberRecovery(space: LocalSpace, randomBytes: (count: number) =
       const before = windowIn(replica.engine);
       if (before === null || before.isClosed) return;
       // This may use the margin of a full disk, because a device may be filling it.
-      await write({ ...before, closesAtMs: Math.min(before.closesAtMs, Date.now()), isClosed: true });
+      await write(setWindow({ ...before, closesAtMs: Math.min(before.closesAtMs, Date.now()), isClosed: true }));
       config.logger.info({}, 'the recovery window is closed');
     },
     decline: async () => {
@@ -121,6 +129,13 @@ export function memberRecovery(space: LocalSpace, randomBytes: (count: number) =
       node.disk.checkRoom();
       await writeOutcome('declined', 0);
       config.logger.warn({}, 'the saved data that only devices have is given up');
+    },
+    resume: async (user) => {
+      check('user', user, isUser(user), 'a user id');
+      space.checkOpen();
+      node.disk.checkRoom();
+      await write(settle({ user, space: '' }));
+      config.logger.warn({ user }, 'the suspended rights of a user apply again');
     },
     leaveUndecided: () => writeOutcome('undecided', WINDOW_MS_DEFAULT),
   };

@@ -150,8 +150,11 @@ export class Holding {
       // A store without a cluster has sent nothing, so its rounds may complete the withheld dots like any others.
       const isNew = identity.cluster === null;
       this.#letAllGo();
-      const ranges = isNew ? [] : outside(before, granted);
-      this.hidden.hide(ranges.flatMap(([start, end]) => Array.from(engine.records(start, end), ([path]) => path)));
+      const hidden = outside(before, granted);
+      // A leaf accepts the loss of a whole named space only if the holders have its events (known-rights.ts).
+      if (granted?.length === 0 && this.#core.space) this.hidden.giveUp();
+      else if (!isNew)
+        this.hidden.hide(hidden.flatMap(([start, end]) => Array.from(engine.records(start, end), ([path]) => path)));
       this.withholding.withhold(engine.clock, isKept, isNew ? FINAL : UNCHECKED);
       this.#parts.history?.withhold(isKept);
       if (!isNew) this.withholding.addUnconfirmed();
@@ -294,7 +297,8 @@ export class Holding {
   /** ⚑ narrow-safe: whether the member has everything durably. */
   #hasAll(link: Link): boolean {
     const isCaughtUp = link.isReady && link.info?.role === 'member' && this.#hasCaughtUp(link);
-    return isCaughtUp && this.#parts.replicationBacklog.isDelivered(link) && !this.#wouldEvictDeferred(link);
+    if (!isCaughtUp || (link.keeps !== null && !link.keepsOnlyHidden)) return false;
+    return this.#parts.replicationBacklog.isDelivered(link) && !this.#wouldEvictDeferred(link);
   }
 
   /** Deferred events count as delivered (sender.ts), but the member lacks them, and their writer may never return. */

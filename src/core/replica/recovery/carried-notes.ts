@@ -75,6 +75,7 @@ export class CarriedNotes {
   ready(link: Link): void {
     const { store, shard } = this.#core.engine;
     const start = NOTES + keyOfNumber(Math.floor(this.#wallMs()) - REVOCATION_MS);
+    for (const [key] of [...store.range(NOTES, start)]) store.delete(key);
     const notes = Array.from(store.range(start, endOfKeys(NOTES)), ([, value]) => Uint8Array.from(value))
       .flatMap((value) => readChecksummed(value, readNote) ?? [])
       .filter(({ actor, n }) => !link.peer.has(actor, n));

@@ -11,10 +11,13 @@
  * what is still missing once it has returned its data in a window, or the operator has declined one (author-wait.ts).
  *
  * A batch that is held back may be allowed once other lost data is back. The leaf then reconnects, which offers it again.
+ *
+ *     h s p → nothing      present while the leaf has the last copy of something, as far as members know
  */
 import { Clock, clockOf, dotsOf } from '../../../../crdts/causality/clock.ts';
 import type { Dot } from '../../../../crdts/causality/dot.ts';
 import { SYSTEM } from '../../../../crdts/encoding/path.ts';
+import type { Key, OrderedStore } from '../../../../crdts/ordered/store.ts';
 import type { AuthorWait } from '../../sync/author-wait.ts';
 import { encodeClock } from '../../sync/clocks/wire-clock.ts';
 import type { Core } from '../../sync/core.ts';
@@ -24,6 +27,11 @@ import { RECONNECT } from './returns.ts';
 
 /** The events that `keeping` names. When the member has them all, the leaf names the next ones. */
 const SAMPLE_DOTS = 64;
+
+const IS_LAST_COPY: Key = 'h\0\0sp';
+
+/** Lost data counts as one unsent write wherever the device decides whether it may erase a store. */
+export const lastCopyCountIn = (store: OrderedStore): number => Number(store.get(IS_LAST_COPY) !== undefined);
 
 export interface KeptDataParts {
   readonly core: Core;
@@ -81,21 +89,29 @@ export class KeptData {
     }
   }
 
+  /** Handles the message `keeping` from a member. */
+  listed(link: Link): void {
+    if (link.keeps !== null) this.#core.engine.store.put(IS_LAST_COPY, Uint8Array.of(1));
+  }
+
   #tell(link: Link): void {
-    const dots = this.#sample(link, this.#searches.get(link) as Search);
+    const { store, shard } = this.#core.engine;
+    // A recovery window takes back all that is not hidden.
+    const shown = link.window === null ? this.#sample(link, this.#searches.get(link) as Search) : new Clock();
+    const isHidden = shown.isEmpty;
+    const dots = isHidden ? firstOf(this.#parts.hidden().lacking) : shown;
+    if (dots.isEmpty && !link.isReturning && lastCopyCountIn(store) > 0) store.delete(IS_LAST_COPY);
     if (dots.equals(link.keeps ?? new Clock())) return;
     link.keeps = dots.isEmpty ? null : dots;
-    link.send({ type: 'keeping', shard: this.#core.engine.shard, dots: encodeClock(dots) }, this.#core.batch());
+    link.keepsOnlyHidden = isHidden;
+    link.send({ type: 'keeping', shard, dots: encodeClock(dots), isHidden }, this.#core.batch());
   }
 
   #sample(link: Link, { lost, unsearched }: Search): Clock {
     const { engine, identity } = this.#core;
     const { wait } = this.#parts;
-    const hidden = firstOf(this.#parts.hidden().lacking);
-    // A recovery window takes back the rest.
-    if (!hidden.isEmpty || link.window !== null) return hidden;
     if (lost.isEmpty && !wait.isOn) return new Clock();
-    const lacking = lost.intersect(link.peer.behind);
+    const lacking = lost.intersect(link.peer.behind).minus(this.#parts.hidden().lacking);
     // The leaf's own events count even if no record has them, because they may be deletes.
     const unindexed = this.#core.confirmed()?.replacedDots.intersect(lacking) ?? new Clock();
     lacking.forEach((actor, from, to) => identity.isOwn(actor) && unindexed.add(actor, from, to));

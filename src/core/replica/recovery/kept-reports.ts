@@ -6,6 +6,7 @@
  */
 import type { Clock } from '../../../../crdts/causality/clock.ts';
 import { type Attempt, editOfList, isListed } from '../../cluster/turned-away.ts';
+import { encodeClock } from '../../sync/clocks/wire-clock.ts';
 import type { Core, Now } from '../../sync/core.ts';
 import type { Link } from '../../sync/link.ts';
 import type { Inquiries } from '../rules/validation/inquiries.ts';
@@ -13,6 +14,8 @@ import type { Writing } from '../writing.ts';
 
 /** A device is listed when it has named the same events for this long. One that can deliver them is faster. */
 const STUCK_MS = 3_000;
+/** Entries expire, so that of a device which stays connected is written again. */
+const RENEWAL_MS = 86_400_000;
 
 export interface KeptReportsParts {
   readonly core: Core;
@@ -58,7 +61,8 @@ export class KeptReports {
         if (lacking && (lacking.isEmpty || !inquiries.areLost(lacking, inquiry))) continue;
         this.#report(link, lacking !== undefined);
       }
-      this.#due.delete(link);
+      if (link.state !== 'closed' && lacking) this.#due.set(link, { atMs: monoMs + RENEWAL_MS, inquiry });
+      else this.#due.delete(link);
     }
   }
 
@@ -67,6 +71,10 @@ export class KeptReports {
     const attempt = this.#attemptOf(link);
     if (isKeeping)
       core.log('warn', 'a device has saved data that the cluster lacks; run "hearsay recovery status"', { ...attempt });
+    if (link.keeps !== null && link.info?.keepsLost === true) {
+      const { keeps, keepsOnlyHidden: isHidden } = link;
+      link.send({ type: 'keeping', shard: core.engine.shard, dots: encodeClock(keeps), isHidden }, core.batch());
+    }
     if (core.space) return core.space.deviceKeeps(attempt, isKeeping);
     const edit = editOfList(core.engine, attempt, isKeeping, now().wallMs);
     if (edit !== null) writing.applyWhole([edit]);

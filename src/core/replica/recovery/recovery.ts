@@ -26,7 +26,7 @@ import {
   WINDOW,
   windowIn,
 } from '../../cluster/recovery-window.ts';
-import type { Begin, Returned } from '../../protocol/messages.ts';
+import type { Begin, Keeping, Returned } from '../../protocol/messages.ts';
 import { hex, unhex } from '../../protocol/terms.ts';
 import type { Core, Now } from '../../sync/core.ts';
 import { checkSeenBytes } from '../../sync/clocks/leaf-clocks.ts';
@@ -188,7 +188,8 @@ export class Recovery {
     this.#overQuota.clear();
     const isDeclined = this.#window?.outcome === 'declined';
     for (const link of [...this.#core.links.values()]) {
-      const isChanged = link.window?.id !== this.#windowFor(link)?.id || (isDeclined && link.keeps !== null);
+      // A leaf that heard of the decline only later would apply it to a later loss.
+      const isChanged = link.window?.id !== this.#windowFor(link)?.id || (isDeclined && link.rights !== null);
       if (link !== except && isChanged) this.#reconnect(link);
     }
   }
@@ -205,18 +206,21 @@ export class Recovery {
   // ---------------------------------------------------------------- before the operator decides
 
   /** Handles the message `keeping`. */
-  keeping(link: Link, dots: Clock): void {
-    if (link.rights !== null) this.#reports.keeping(link, dots);
+  keeping(link: Link, { dots, isHidden }: Keeping): void {
+    if (link.rights === null) return;
+    link.keepsOnlyHidden = isHidden;
+    this.#reports.keeping(link, readClock(link, dots));
   }
 
   /**
    * Call before refusing a batch of a leaf that has lost events. A leaf without `keepsLost` cannot have the batch held back, so
-   * this lists it, and returns true until the operator has opened or declined a window.
+   * this lists it, and returns true until a window admits it or the operator declines.
    */
   awaitsOperator(link: Link): boolean {
-    if (link.info?.keepsLost === true || (this.#current !== null && this.#current.outcome !== 'undecided'))
-      return false;
-    if (link.keeps === null) this.keeping(link, this.#ofOthers(link));
+    const window = this.#current;
+    if (link.info?.keepsLost === true || link.window !== null || window?.outcome === 'declined') return false;
+    if (window !== null && returnOf(this.#core.engine, window.id, link.info?.node ?? '') !== null) return false;
+    if (link.keeps === null) this.#reports.keeping(link, this.#ofOthers(link));
     return true;
   }
 

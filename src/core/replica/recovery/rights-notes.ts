@@ -24,8 +24,8 @@ import { decodeNotes, encodeNotes, type Note } from './carried-notes.ts';
 import type { KeptReportsParts } from './kept-reports.ts';
 
 /** A leaf that connects gets those of the latest so many notes that are new to it, at about 120 bytes each. */
-const RECENT_MAX = 64;
-/** A new note goes to so many of the connected leaves, the longest connected first. Any one of them is enough. */
+const RECENT_MAX = 256;
+/** A new note goes to one connected leaf each of so many users, the longest connected first. Any one of them is enough. */
 const CARRIERS_MAX = 64;
 
 /** Encrypts and authenticates. `open` returns undefined for anything that `seal` has not made. */
@@ -74,10 +74,12 @@ export class RightsNotes {
     const notes = this.#latestNotesAt([...this.#changed]);
     this.#changed.clear();
     this.#recent = [...this.#recent, ...notes].slice(-RECENT_MAX);
-    let count = 0;
+    const users = new Set<string>();
     for (const link of this.#parts.core.links.values()) {
-      if (link.isReady && link.info?.keepsLost === true) this.#send(link, notes);
-      if (link.rights !== null && ++count === CARRIERS_MAX) return;
+      const user = link.rights?.grant?.user ?? link.info?.node ?? '';
+      if (!link.isReady || link.info?.keepsLost !== true || users.has(user)) continue;
+      this.#send(link, notes);
+      if (users.add(user).size === CARRIERS_MAX) return;
     }
   }
 

@@ -12,7 +12,7 @@ import { endOfPrefix, type Path } from '../../../../crdts/encoding/path.ts';
 import { ofKind, type StoredRecord } from '../../../../crdts/records/record.ts';
 import { setRegister } from '../../../../crdts/types/register.ts';
 import { REVOCATION_MS } from '../../../core/cluster/revocations.ts';
-import { ASK, DOUBTS, hasDoubts, pathOfRight, whoseRight } from '../../../core/cluster/rights-changes.ts';
+import { ASK, DOUBTS, hasDoubts, pathOfRight, settle, whoseRight } from '../../../core/cluster/rights-changes.ts';
 import type { Node } from '../../node/node.ts';
 import type { Write } from '../../node/write.ts';
 import type { ReauthorizeOptions } from './authorize.ts';
@@ -36,9 +36,9 @@ export class Reauthorizations {
   }
 
   write({ user = '', space = '' }: ReauthorizeOptions): Write {
-    const lifeMs = user === '' ? RECORD_MS : REVOCATION_MS;
-    const expires = hasDoubts(this.#engine, user) ? 0 : Date.now() + lifeMs;
-    return this.#node.write([setRegister(pathOfRight(ASK, { user, space }), true, expires)]);
+    const expires = Date.now() + (user === '' ? RECORD_MS : REVOCATION_MS);
+    const settled = space !== '' && hasDoubts(this.#engine, user) ? [settle({ user, space })] : [];
+    return this.#node.write([setRegister(pathOfRight(ASK, { user, space }), true, expires), ...settled]);
   }
 
   /** Returns the calls that are new in a batch. A new doubt counts as one. `paths` is null if the batch changed too many to list. */

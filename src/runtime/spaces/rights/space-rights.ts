@@ -251,14 +251,14 @@ export class SpaceRights {
 
   /** Notes a changed answer for a later restore. Throws `AuthorizeFailed` if the right is suspended, so devices keep their data. */
   #checkDoubts({ user, space, lastAccess: before }: Answer, access: SpaceAccess): void {
-    const { isSuspended, edit } = checkAnswer(
+    const { isSuspended, edits } = checkAnswer(
       this.#node.subject().engine,
       { user, space },
       { access, before },
       Date.now(),
     );
     try {
-      if (edit !== null) this.#node.change((replica, at) => replica.admin.writeSystem(edit, at));
+      for (const edit of edits) this.#node.change((replica, at) => replica.admin.writeSystem(edit, at));
     } catch (error) {
       // The store is full, leaving or has failed, and reports that itself.
       if (!(error instanceof HearsayError)) throw error;

@@ -295,16 +295,16 @@ describe('a member that starts empty beside the backups of its cluster', () => {
     return { usb, token, tillAt, empty: await member({ ...options, backups: { dir: usb } }) };
   }
 
-  test('turns their devices away, and the restore then loses nothing', async () => {
+  test('lists their devices, and the restore then loses nothing', async () => {
     const { usb, tillAt, empty } = await emptyShop({ validate });
     const till = await tillAt(empty);
-    await eventually(() => expect(JSON.stringify(till.status())).toContain('restore --lost-cluster'));
-    expect(valuesOf(empty)).toEqual({});
+    await eventually(() => expect(empty.status().turnedAway).toMatchObject([{ user: 'till' }]));
+    expect([valuesOf(empty), valuesOf(till)]).toEqual([{ sale: 1 }, { price: 3, sale: 1 }]);
     for (const store of [till, empty]) await store.close();
 
     const dir = newDir();
     const { plan } = await restoreCluster({ dir, from: [usb], key, recovery: {} });
-    expect(plan.chains.map(({ name }) => name)).toEqual(['ann']);
+    expect(plan.chains.map(({ name }) => name)).toContain('ann');
     const dan = await openStore({ dir, key, validate, listen: { port: 0 } });
     const back = await tillAt(dan);
     await until(() => dan.status().recovery?.returnedCount === 1);
@@ -313,14 +313,14 @@ describe('a member that starts empty beside the backups of its cluster', () => {
     expect(dan.status().name).toBe('ann');
   });
 
-  test('serves new devices, and still turns the others away', async () => {
+  test('serves new devices and old ones, which keep what the rules refuse', async () => {
     const { token, tillAt, empty } = await emptyShop({ validate });
     const tablet = await openStore({ storage: 'memory', role: 'leaf', token, join: [empty.address as string] });
     await tablet.register('new').set(1);
     await until(() => empty.register('new').get() === 1);
     const till = await tillAt(empty);
-    await eventually(() => expect(JSON.stringify(till.status())).toContain('restore --lost-cluster'));
-    expect(valuesOf(till)).toEqual({ price: 3, sale: 1 });
+    await eventually(() => expect(valuesOf(tablet)).toEqual({ new: 1, sale: 1 }));
+    await eventually(() => expect(valuesOf(till)).toEqual({ new: 1, price: 3, sale: 1 }));
   });
 
   test('and the restored member serves those new devices', async () => {
@@ -482,7 +482,7 @@ test('a window that was open in the backup is closed, unless the operator opens 
     await using dan = await member({ dir });
     return dan.status().recovery;
   };
-  expect(await windowAfter()).toMatchObject({ isOpen: false });
+  expect(await windowAfter()).toBeUndefined();
   expect(await windowAfter({ users: ['eva'] })).toMatchObject({ isOpen: true, users: ['eva'] });
 });
 

@@ -98,7 +98,7 @@ describe.runIf(process.platform === 'linux')('a printed command', () => {
     const advice = await restored(ann, ['--lost-cluster', '--yes'], () => ann.close());
     const client = await ready(runPrinted(after(advice, 'Start it with'), { cwd }));
     expect(after(advice, 'Start it with')).toContain(`--port ${port}`);
-    const opening = runPrinted(after(advice, 'and run'), { cwd, isOnTerminal: true });
+    const opening = runPrinted(after(advice, 'To take it back, run'), { cwd, isOnTerminal: true });
     opening.child.stdout?.once('data', () => opening.child.stdin?.write('open\r'));
     expect(await opening.end).toMatchObject({ code: 0 });
     expect(await client.status()).toHaveProperty('recovery');

@@ -113,7 +113,7 @@ test.each(['with the restore', 'after the device has connected', 'never'])(
     {
       await using space = await ann.space('new');
       await space.synced();
-      // A device notes once a second which events are lost for good (F162).
+      // A device notes once a second which events are lost for good.
       using notes = vi.spyOn(ConfirmedEvents.prototype, 'noteLost');
       await eventually(() => expect(notes).toHaveBeenCalled());
     }
@@ -171,11 +171,12 @@ test('a removal erases after a restore, if the device has nothing that the clust
   expect(pairsOf(app.member)).toEqual([]);
 });
 
-test('events that stay lost do not keep a device from erasing, once the restored cluster has admitted it', async () => {
+test('events that stay lost do not keep a device from erasing, once the operator has given them up', async () => {
   const app = await startApp({ 'ann old': 'read' });
   await (await app.member.space('old')).register('lost').set(1);
   await app.write('ann', 'old', []);
   await app.restore();
+  await app.member.recovery.decline();
   {
     await using ann = await app.device('ann');
     const space = await ann.space('old');
@@ -236,6 +237,30 @@ test('[history-kept] a token with fewer prefixes hides saved keys after a restor
   await eventually(() => expect([keysOf(app.member), pairsOf(app.member)]).toEqual([['team/ann', 'team/bob'], []]));
 });
 
+test('a device with the last copy of a key that it may only read is not destroyed by accident', async () => {
+  const app = await startApp();
+  await app.member.register('price').set(4);
+  const reader = { token: issueToken(key, { user: 'ann', read: [''] }) };
+  {
+    await using ann = await app.device('ann', reader);
+    await ann.synced();
+  }
+  await app.restore();
+  {
+    await using ann = await app.device('ann', reader);
+    await until(() => ann.status().device?.isSaved === false);
+    await ann.synced();
+  }
+  {
+    await using offline = await app.device('ann', { ...reader, join: [] });
+    expect(await offline.destroy().catch(codeOf)).toBe('WritesUnsent');
+  }
+  await app.member.recovery.decline();
+  const ann = await app.device('ann', reader);
+  await ann.device.saved();
+  await ann.destroy();
+});
+
 test('a member that does not hold the space asks a holder, and every member lists the device', async () => {
   const names = Array.from({ length: 6 }, (_, i) => `team:${i}`);
   const app = await startApp();
@@ -269,10 +294,10 @@ test('the operator sees who was turned away from which space, and other tokens d
   const url = String(app.member.address);
   const env = { HEARSAY_TOKEN: await app.member.createToken({ name: 'operator', mode: 'admin' }) };
   const { out, err } = await run(['recovery', 'status', '--url', url], { env });
-  expect(out).toMatch(/1 user was turned away from 1 space.*\n\nUSER +SPACE +LISTED AT\nann +new +\d{4}-/);
-  expect(err).toMatch(/hearsay recovery open.*Grant them the same access/s);
+  expect(out).toMatch(/The devices of 1 user keep saved data.*\n\nUSER +SPACE +LISTED AT\nann +new +\d{4}-/);
+  expect(err).toMatch(/hearsay recovery open.*grant it again/s);
   for (const command of ['doctor', 'status'])
-    expect((await run([command, '--url', url], { env })).out).toMatch(/1 user was turned away.*recovery\s+open/s);
+    expect((await run([command, '--url', url], { env })).out).toMatch(/devices of 1 user keep.*recovery\s+open/s);
   const script = new Client(url, { token: await app.member.createToken({ name: 'script', mode: 'write' }) });
   expect(await script.status()).not.toHaveProperty('turnedAway');
 });

@@ -58,7 +58,7 @@ async function startApp() {
 }
 
 test.each([{ user: 'bob' }, { user: 'bob', space: 'team' }, { space: 'team' }])(
-  'a user who was removed with reauthorize(%j) is suspended until the next call for them',
+  'a user who was removed with reauthorize(%j) is suspended until the operator decides',
   async (call) => {
     const app = await startApp();
     await using bob = await openStore({
@@ -77,9 +77,22 @@ test.each([{ user: 'bob' }, { user: 'bob', space: 'team' }, { space: 'team' }])(
     expect([await app.read('bob'), await app.read('cat')]).toEqual(['AuthorizeFailed', 'secret']);
     expect(app.member.status().suspended).toMatchObject([{ user: 'bob', space: call.space ?? '' }]);
     await app.member.spaces.reauthorize({ user: 'bob' });
+    expect(await app.read('bob')).toBe('AuthorizeFailed');
+    await app.member.recovery.resume('bob');
     expect([await app.read('bob'), app.member.status().suspended]).toEqual(['secret', undefined]);
   },
 );
+
+test('a removal is not pushed out by a hundred other changes, and is settled once the app repeats it', async () => {
+  const app = await startApp();
+  await app.member.spaces.reauthorize({ user: 'bob', space: 'team' });
+  for (let i = 0; i < 100; i++) await app.member.spaces.reauthorize({ user: `new ${i}`, space: 'team' });
+  await app.restore();
+  expect(await app.read('bob')).toBe('AuthorizeFailed');
+  app.rights['bob team'] = null;
+  expect(await app.read('bob')).toBe('NotPermitted');
+  expect(app.member.status().suspended?.filter(({ user }) => user === 'bob')).toEqual([]);
+});
 
 test('a user who has joined another team after the backup goes on working in the old one', async () => {
   const app = await startApp();
@@ -99,7 +112,9 @@ test('a lowered right is suspended, and the command lists it', async () => {
   expect(await app.read('cat')).toBe('AuthorizeFailed');
   const token = await app.member.createToken({ name: 'operator', mode: 'admin' });
   const { out } = await run(['recovery', 'status', '--url', app.url], { env: { HEARSAY_TOKEN: token } });
-  expect(out).toMatch(/1 user (is|are) suspended[^]*cat +team/);
+  expect(out).toMatch(/1 user are suspended[^]*cat +team/);
+  const resumed = await run(['recovery', 'resume', 'cat', '--url', app.url], { env: { HEARSAY_TOKEN: token } });
+  expect([resumed.out.trim(), await app.read('cat')]).toEqual(['cat is no longer suspended.', 'secret']);
 });
 
 test('a revocation takes effect again', async () => {

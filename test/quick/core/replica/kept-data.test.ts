@@ -1,6 +1,7 @@
 /** ⚑ history-kept: a cluster that has lost history makes no device erase its copy, until the operator opens a window or declines it. */
 import { describe, expect, test } from 'vitest';
 import { MemoryStore } from '../../../../crdts/ordered/memory.ts';
+import { lastCopyCountIn } from '../../../../src/core/replica/recovery/kept-data.ts';
 import { contentsOf, type Device, FORBIDDEN, LostCluster } from '../../../support/replicas/lost-cluster.ts';
 import type { WireNode } from '../../../support/replicas/wire.ts';
 
@@ -51,10 +52,11 @@ describe.each([
       expect([contentsOf(cluster.member, 'by'), contentsOf(bob, 'by')]).toEqual([later, later]);
       expect([contentsOf(cluster.member, '?'), cluster.listed]).toEqual([{}, ['ann', 'bob']]);
 
+      expect(lastCopyCountIn(ann.node.store)).toBe(1);
       cluster.openWindow();
       cluster.run(LONG_MS);
       for (const node of [cluster.member, ann, bob]) expect(contentsOf(node)).toEqual({ ...whole, ...later });
-      expect([ann.refused, cluster.listed]).toEqual([[], []]);
+      expect([ann.refused, cluster.listed, lastCopyCountIn(ann.node.store)]).toEqual([[], [], 0]);
     },
   );
 });
@@ -75,6 +77,32 @@ test.each(STORIES)('%s is given up when the operator declines, and a later loss 
   cluster.bringBack(ann);
   cluster.run(LONG_MS);
   expect([ann.data.register('@server/price').get(), cluster.listed]).toEqual([6, ['ann']]);
+});
+
+test.each(STORIES)('%s is not evicted for narrower interests', (_, story) => {
+  const { cluster, ann, whole } = lose(story);
+  cluster.restore();
+  cluster.bringBack(ann);
+  cluster.run(LONG_MS);
+  ann.restart({ interests: ['other/'] });
+  cluster.run(LONG_MS);
+  cluster.openWindow();
+  cluster.run(LONG_MS);
+  expect([contentsOf(cluster.member), contentsOf(ann)]).toEqual([whole, {}]);
+});
+
+test('a device that kept nothing at a decline does not apply it to a later loss', () => {
+  const cluster = new LostCluster();
+  const ann = cluster.device('ann');
+  cluster.run();
+  cluster.decline();
+  cluster.backUp();
+  cluster.member.data.register('@server/price').set(4);
+  cluster.run();
+  cluster.restore();
+  cluster.bringBack(ann);
+  cluster.run(LONG_MS);
+  expect([contentsOf(ann), cluster.listed]).toEqual([{ '@server/price': 4 }, ['ann']]);
 });
 
 test('a device that has missed the window keeps its data', () => {
@@ -131,7 +159,7 @@ test('[lost-everywhere] a morning with only the stalest member on needs no opera
   cluster.run(2 * LONG_MS);
   const whole = { '@server/price': 4, morning: 1 };
   expect([contentsOf(ann), contentsOf(stale), cluster.listed]).toEqual([whole, { morning: 1 }, []]);
-  expect(ann.node.replica.status(world.now()).sync).toBe('in sync');
+  expect([ann.node.replica.status(world.now()).sync, lastCopyCountIn(ann.node.store)]).toEqual(['in sync', 0]);
 
   world.connect(stale, current);
   ann.data.register('note').set(FORBIDDEN);
@@ -181,6 +209,17 @@ describe('a narrower token', () => {
     for (const node of [cluster.member, ann])
       expect(contentsOf(node)).toEqual({ 'ann/name': 'Ann', 'team/plan': 'Mend the roof', 'team/note': 'Buy tiles' });
     expect(cluster.listed).toEqual([]);
+  });
+
+  test('does not keep members from refusing writes to other keys', () => {
+    const { cluster, ann } = narrowed();
+    cluster.openWindow();
+    cluster.bringBack(ann);
+    cluster.run(LONG_MS);
+    cluster.closeWindow();
+    ann.data.register('ann/name').set(FORBIDDEN);
+    cluster.run(LONG_MS);
+    expect([ann.refused, cluster.listed, isStored(ann, 'Mend the roof')]).toEqual([['ann/name'], ['ann'], true]);
   });
 
   test('erases the only copy when the operator declines it', () => {

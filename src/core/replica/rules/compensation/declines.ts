@@ -96,8 +96,10 @@ export class Declines {
 
   /** Whether a refused batch is held back. Once one is, that lasts for the link, because later batches may depend on it. */
   get isHolding(): boolean {
-    const { keeps, held, info } = this.#link;
-    return info?.keepsLost === true && (keeps !== null || !this.#core.engine.clock.contains(held));
+    const { keeps, keepsOnlyHidden, held, info } = this.#link;
+    return (
+      info?.keepsLost === true && ((keeps !== null && !keepsOnlyHidden) || !this.#core.engine.clock.contains(held))
+    );
   }
 
   /** Whether the batch must stay behind one that is held back. */
