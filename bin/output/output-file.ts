@@ -98,7 +98,7 @@ async function keepEarlier(file: string, { reason, isEmpty, supersedes }: Earlie
     `${reason}, so the earlier ${file} is kept as ${kept}.`,
     isEmpty
       ? 'Check for a mistyped name, --url or --dir. --allow-empty keeps no such copy.'
-      : 'Check that this is the right node, and that it has not lost data. If so, remove that file.',
+      : 'Keep that file until you have checked that this is the right node, and that it has lost no data.',
   );
 }
 
