@@ -30,14 +30,15 @@ export class StockImport {
   readonly #counts = { keptStocks: 0, skippedStocks: 0, recountedStocks: 0, loosenedStocks: 0 };
   readonly #isStocktake: true | undefined;
   readonly #allowsShortfall: true | undefined;
-  readonly #restartsStocks: true | undefined;
+  /** Always sent, because the default of a 0.6.0 node is true. */
+  readonly #restartsStocks: boolean;
   /** Undefined is the default, which nodes of earlier releases have too. */
   #newStocks: 'skip' | 'alone' | undefined;
   /** A member recounts last, so it has written the rest of the request that failed. */
   #hasFailedRecount = false;
 
   constructor({ stocktake, allowShortfall, withoutQuorum, restartStocks }: StockOptions) {
-    this.#restartsStocks = restartStocks === true || undefined;
+    this.#restartsStocks = restartStocks === true;
     this.#allowsShortfall = allowShortfall === true || undefined;
     this.#isStocktake = stocktake === true || undefined;
     this.#newStocks = withoutQuorum === true ? 'alone' : undefined;

@@ -1,14 +1,11 @@
-/**
- * Sends the rows of a table to a node, one request at a time, so that a failure leaves no gap in the imported rows.
- * A node of an earlier release refuses what it does not know before it writes anything, and then gets the older form.
- */
+/** Sends the rows of a table to a node, one request at a time, so that a failure leaves no gap in the imported rows. */
 import { setImmediate } from 'node:timers/promises';
 import type { ImportResult } from '../../src/index.ts';
 import { Failure, failureOf } from '../output/failure.ts';
 import { note } from '../output/output.ts';
 import { Progress } from '../output/progress.ts';
 import type { Source } from '../access/source.ts';
-import { itemsOf, type Part, requestsOf } from './requests.ts';
+import { type Part, requestsOf } from './requests.ts';
 import { Skipped } from './skipped.ts';
 import type { StockImport } from './stocks.ts';
 import { count, type Table } from './table.ts';
@@ -23,11 +20,9 @@ export class Upload {
   readonly #prefix: string;
   /**
    * The request's field `keep`: what the file cannot express, so that the stored data keeps it. A CSV file of `hearsay
-   * export` has types, but no expiry times. Undefined once the node has refused the field.
+   * export` has types, but no expiry times.
    */
-  #keep: 'types' | 'expiry' | undefined;
-  /** False once the node has refused an item of the type `row`. It then gets one item per cell (requests.ts). */
-  #takesRows = true;
+  readonly #keep: 'types' | 'expiry';
   #doneCount = 0;
 
   constructor(source: Source, table: Table, prefix: string, stocks: StockImport) {
@@ -83,21 +78,10 @@ export class Upload {
     });
   }
 
-  async #post(parts: readonly Part[]): Promise<ImportResult> {
-    const items = parts.flatMap((part) => (this.#takesRows ? part.items : itemsOf(part.row, this.#prefix)));
-    try {
-      return await this.#stocks.send((fields) =>
-        this.#source.ask<ImportResult>('POST', '/v1/import', {}, { items, keep: this.#keep, ...fields }),
-      );
-    } catch (error) {
-      const { code, message } = failureOf(error);
-      if (code !== 'InvalidRequest') throw error;
-      if (this.#takesRows && message.includes("not 'row'")) this.#takesRows = false;
-      else if (this.#keep !== undefined && /\bkeep\b/.test(message)) {
-        note(`The node is of an earlier release, so existing fields do not keep their ${this.#keep}.`);
-        this.#keep = undefined;
-      } else throw error;
-      return this.#post(parts);
-    }
+  #post(parts: readonly Part[]): Promise<ImportResult> {
+    const items = parts.flatMap((part) => part.items);
+    return this.#stocks.send((fields) =>
+      this.#source.ask<ImportResult>('POST', '/v1/import', {}, { items, keep: this.#keep, ...fields }),
+    );
   }
 }

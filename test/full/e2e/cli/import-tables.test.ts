@@ -27,8 +27,10 @@ test(
     await from.store.counter('visits').add(3);
     await from.store.list('steps').push('one');
     const file = join(temporaryDir(), 'all.csv');
-    expect((await from.hearsay(['export', '--out', file])).err).toContain('add --format csv');
-    expect(readFileSync(file, 'utf8')).toMatch(/^\{/);
+    expect(await from.hearsay(['export', '--out', file])).toMatchObject({
+      code: 2,
+      err: expect.stringContaining('Add --format csv'),
+    });
     expect((await from.hearsay(['export', '--format', 'csv', '--out', file])).err).toMatch(
       /left out.*"steps".*3 rows/s,
     );

@@ -1,9 +1,5 @@
 /** What `get` and `export` print can be given to `set` and `import`, and changes nothing. */
-import { once } from 'node:events';
-import { createServer } from 'node:http';
-import type { AddressInfo } from 'node:net';
-import { json } from 'node:stream/consumers';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { collection, counter, defineCollection, set } from '../../../../src/app/collections/index.ts';
 import { Random } from '../../../../src/testing/kit/random.ts';
 import { run } from '../../../support/processes/cli-process.ts';
@@ -67,22 +63,6 @@ test('an import names the line of a cell that the stored stock cannot take', asy
   await store.map('p/cup').field('left').stock().add(5);
   const { code, err } = await hearsay('import - --prefix p/', 'id,left\npot,1\ncup,lots\n');
   expect([code, err]).toEqual([1, expect.stringMatching(/Line 3: .*stock/)]);
-});
-
-test('a table is still imported into a node that cannot keep types, with a notice', async () => {
-  const refusal = { code: 'InvalidRequest', status: 400, detail: "Unknown field 'keep' in the body." };
-  const older = createServer((request, response) => {
-    void json(request).then((body) => {
-      const isRefused = 'keep' in (body as object);
-      response.writeHead(isRefused ? 400 : 200, { 'content-type': `application/${isRefused ? 'problem+' : ''}json` });
-      response.end(JSON.stringify(isRefused ? refusal : { written: 2, unchanged: 0, expired: 0 }));
-    });
-  });
-  await once(older.listen(0, '127.0.0.1'), 'listening');
-  onTestFinished(() => void older.close());
-  const url = `http://127.0.0.1:${(older.address() as AddressInfo).port}`;
-  const { err } = await run(['import', '-', '--url', url], { input: 'id,n\na,1\n' });
-  expect(err).toMatch(/earlier release.*2 values written/s);
 });
 
 test('a JSON array in a cell fills a set or list, and a new row is checked like a stored one', async () => {
