@@ -85,10 +85,10 @@ test('a shell on a directory reads it, and does not write to the default node', 
 });
 
 test.each([
-  ['{"a":1}\n', /^Stored a JSON object\.\n$/],
-  ['// settings\n/* more */ {"a":1}\n', /begins with a comment.*\nStored a string\.\n$/],
-  ['```json\n{"a":1}\n```\n', /begins with a Markdown code fence.*\nStored a string\.\n$/],
-])('set says how it stored the piped input %j', async (input, err) => {
+  ['{"a":1}\n', 0, /^Stored a JSON object\.\n$/],
+  ['// settings\n/* more */ {"a":1}\n', 2, /begins with a comment.*\n.*add --string/],
+  ['```json\n{"a":1}\n```\n', 2, /begins with a Markdown code fence.*\n.*add --string/],
+])('set says how it stored the piped input %j, or why it did not', async (input, code, err) => {
   const outcome = await run(['set', 'k', '-', '--url', String(store.port)], { input });
-  expect(outcome).toMatchObject({ code: 0, out: '', err: expect.stringMatching(err) });
+  expect(outcome).toMatchObject({ code, out: '', err: expect.stringMatching(err) });
 });
