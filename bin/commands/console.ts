@@ -11,7 +11,7 @@ export async function printConsoleLink({ json, ...address }: NodeOptions): Promi
     async (client) => [client.url, await client.status()] as const,
   );
   if (listening?.consolePort === undefined) {
-    const hint = 'Start it without --no-console.';
+    const hint = 'Start it without --no-console. A node of 0.6.0 or earlier prints its console at the start.';
     throw new Failure(EXIT.failed, 'RouteUnknown', 'The node reports no console.', { hint });
   }
   const owner = await findOwner(node);

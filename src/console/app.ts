@@ -85,7 +85,7 @@ export function App(): VNode {
     ${
       session === undefined
         ? html`<${Loading} />`
-        : html`<${SessionContext.Provider} value=${session}><${Shell} onSignOut=${signOut} /><//>`
+        : html`<${SessionContext.Provider} value=${session}><${Shell} onSignOut=${token === undefined ? undefined : signOut} /><//>`
     }`;
 }
 

@@ -13,7 +13,7 @@ import { FreshnessNotice, shownProblemsOf, Warnings } from './warnings.ts';
 /** Warnings change slowly, and the status of a node with many leaves is large. */
 const STATUS_MS = 15_000;
 
-export function Shell({ onSignOut }: { readonly onSignOut: () => void }): VNode {
+export function Shell({ onSignOut }: { readonly onSignOut: (() => void) | undefined }): VNode {
   const { client, rights, canWrite } = useSession();
   const route = useRoute();
   const page = PAGES.find(({ name }) => name === route.page) ?? PAGES[0];
@@ -53,7 +53,7 @@ export function Shell({ onSignOut }: { readonly onSignOut: () => void }): VNode 
       <div class="caller">
         <span class="node-name muted" title="The node that serves this console">${nodeName}</span>
         ${!canWrite() && !rights.spaces?.some(({ mode }) => mode === 'write') && html`<span class="badge">Read-only</span>`}
-        ${rights.token && html`<button class="small" onClick=${onSignOut}>Sign out</button>`}
+        ${onSignOut && html`<button class="small" onClick=${onSignOut}>Sign out</button>`}
       </div>
     </header>
     <main id="main" tabindex="-1" aria-label=${page.title} ref=${main}>

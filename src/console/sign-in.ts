@@ -30,9 +30,9 @@ export function SignIn({ problem, onToken }: SignInProps): VNode {
         <input ref=${field} class="mono" placeholder="ht1_…" autocomplete="off" autocapitalize="off" spellcheck=${false} required />
       </label>
       <button class="primary">Sign in</button>
-      <p class="muted">For a link that signs you in, run this on the node's machine:</p>
+      <p class="muted">A link signs you in until the node restarts. For a new one, run this on the node's machine:</p>
       <pre>hearsay console</pre>
-      <p class="muted">Or create a token there, which also works after a restart:</p>
+      <p class="muted">Or create a lasting token there:</p>
       <pre>hearsay token create ui --mode admin</pre>
       <p class="muted">With <code>--mode read</code>, the console is read-only.</p>
     </form>

@@ -57,6 +57,14 @@ describe.skipIf(!hasChromium)('the console', () => {
     await banner.waitFor({ state: 'detached' });
   });
 
+  test('lets the owner of a node with a key sign out', async () => {
+    const page = await browser.open(await openNode({ key: generateKey(), alone: true }), { expected: /status of 401/ });
+    await page.getByRole('button', { name: 'Sign out' }).click();
+    await heading(page, 'Sign in');
+    await page.reload();
+    await heading(page, 'Sign in');
+  });
+
   test('asks another machine for a token, behind a path prefix, until the token is revoked', async () => {
     const node = await openNode({ key: generateKey(), alone: true });
     const owner = new Client(urlOf(node));
