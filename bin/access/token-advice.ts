@@ -21,6 +21,6 @@ export function withTokenAdvice(error: unknown, { url, tokenFile }: NodeAddress)
     process.platform === 'win32'
       ? `$env:HEARSAY_TOKEN=''; $env:HEARSAY_TOKEN=(${create}); ${again}`
       : `HEARSAY_TOKEN=$(${lacksMode ? 'HEARSAY_TOKEN= ' : ''}${create}) ${again}`;
-  const text = 'A node on another machine answers this command only with an admin token.';
+  const text = 'This command needs an admin token, unless it runs as the owner of each node that it asks.';
   return new Failure(exitCode, code, text, { hint: `On the machine of a member, run: ${line}`, cause: cause ?? error });
 }

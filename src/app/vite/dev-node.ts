@@ -4,7 +4,7 @@
  *
  *     page ──▶ Vite's port, /v1/sync ──▶ the node, on a loopback port
  *
- * Only sync, sign-in and calls of server functions are forwarded, so the rest of the HTTP API stays local.
+ * It forwards sync, sign-in, calls of server functions, and the encrypted requests of a client with a token.
  * Pages of other sites are refused, as by any node. Other devices need a token, or else the link in Vite's terminal
  * (invitation.ts).
  *
