@@ -201,9 +201,11 @@ export function attachSyncServer(server: Server, options: SyncServerOptions): Sy
   };
 }
 
-/** What ws reports for status 503, and what that means for a user. A proxy may also send this status. */
-const UNAVAILABLE = 'Unexpected server response: 503';
-const FULL = 'it has too many connections or is unavailable (status 503)';
+/** What ws reports for the statuses of a node, and what they mean for a user. A proxy may also send them. */
+const REFUSALS = new Map([
+  ['Unexpected server response: 403', 'it refuses (status 403); without a cluster key, a node syncs only at localhost'],
+  ['Unexpected server response: 503', 'it has too many connections or is unavailable (status 503)'],
+]);
 
 export interface DialOptions {
   /** The time allowed from name resolution to the end of the WebSocket handshake, in ms. Default: 10,000. */
@@ -248,7 +250,7 @@ export function dialWebSocket(
     if (isOver) return;
     isOver = true;
     clearTimeout(timer);
-    const reason = cause.message === UNAVAILABLE ? FULL : (reasonOf(cause) ?? textOf(cause));
+    const reason = REFUSALS.get(cause.message) ?? reasonOf(cause) ?? textOf(cause);
     failed(new HearsayError('DialFailed', `Cannot reach ${url}: ${reason}.`, { url }, cause));
   };
   const connect = (options: ClientOptions): WebSocket => {
@@ -393,7 +395,7 @@ function isOffered(header: string | undefined): boolean {
   return header?.split(',').some((name) => name.trim() === SUBPROTOCOL) ?? false;
 }
 
-export function addressOf({ socket: { remoteAddress, remotePort } }: IncomingMessage): string {
+function addressOf({ socket: { remoteAddress, remotePort } }: IncomingMessage): string {
   // The system reports no address for a socket that the peer has already closed.
   if (remoteAddress === undefined) return 'a disconnected peer';
   return remoteAddress.includes(':') ? `[${remoteAddress}]:${remotePort}` : `${remoteAddress}:${remotePort}`;

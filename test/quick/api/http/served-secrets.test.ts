@@ -5,6 +5,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { generateKey, issueToken, open } from '../../../../src/index.ts';
+import { eventually } from '../../../support/eventually.ts';
 import { afterEachTidy, openStore, temporaryDir } from '../../../support/stores.ts';
 
 afterEachTidy();
@@ -44,6 +45,12 @@ test('the served directory cannot be the data directory or hold the backups, eve
   await expect(open({ storage: 'memory', listen, backups: { dir: join(link, 'new') } })).rejects.toMatchObject({
     facts: { option: 'backups.dir' },
   });
+});
+
+test('a program that joins a node without a key under another name learns why it is refused', async () => {
+  const { port } = await openStore({ storage: 'memory', listen: { port: 0 } });
+  const leaf = await openStore({ storage: 'memory', role: 'leaf', join: [`http://0.0.0.0:${port}`] });
+  await eventually(() => expect(leaf.status().peers.targets[0]?.lastError).toContain('syncs only at localhost'));
 });
 
 test.each(['127.lab.example', '127.0.0.1.example', '127.0.0.256'])('listening on %s needs a key', async (host) => {
