@@ -998,7 +998,14 @@ describe('without Node', () => {
       globalName: 'hearsay',
       entryPoints: ['src/api/client/index.ts'],
       // They are loaded on first use.
-      external: ['./gateway.ts', './feed-gateway.ts', './end-markers.ts', './move.ts', './upload.ts'],
+      external: [
+        './gateway.ts',
+        './feed-gateway.ts',
+        './end-markers.ts',
+        './move.ts',
+        './upload.ts',
+        '*/sealed-http/fetch.ts',
+      ],
       metafile: true,
     });
 
@@ -1008,14 +1015,14 @@ describe('without Node', () => {
     expect(
       inputs.filter(
         (path) =>
-          !/^(crdts\/|src\/api\/client\/|src\/(api\/http\/(json|path-names)|core\/(cluster\/backoff|protocol\/files)|platform\/auth\/jwt|platform\/system\/(abort|on-abort|base64|network-reason))\.ts)/.test(
+          !/^(crdts\/|src\/api\/client\/|src\/(api\/http\/(json|path-names)|core\/(cluster\/backoff|protocol\/files)|platform\/(auth\/jwt|transport\/sealed-http\/contract)|platform\/system\/(abort|on-abort|base64|network-reason))\.ts)/.test(
             path,
           ),
       ),
     ).toEqual([]);
     const bytes = gzipSync(outputFiles[0]?.contents ?? '', { level: 9 }).length;
-    console.log(`hearsay/client: ${bytes} bytes gzipped (at most 19000)`);
-    expect(bytes).toBeLessThanOrEqual(19_000);
+    console.log(`hearsay/client: ${bytes} bytes gzipped (at most 19500)`);
+    expect(bytes).toBeLessThanOrEqual(19_500);
   });
 
   test('the client runs with only standard web APIs', async () => {

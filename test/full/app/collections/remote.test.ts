@@ -699,7 +699,12 @@ test('a bundle with a client and a collection has no replica, storage or transpo
     load: (id: string) => (id === 'entry' ? entry : null),
   };
   await using bundle = await rolldown({ input: 'entry', platform: 'browser', plugins: [plugin] });
-  const { output } = await bundle.generate({ minify: true });
+  const all = (await bundle.generate({ minify: true })).output;
+  // Only a client that must encrypt its requests loads this chunk.
+  const sealed = all.find((chunk) => chunk.type === 'chunk' && chunk.facadeModuleId?.endsWith('sealed-http/fetch.ts'));
+  expect(sealed).toMatchObject({ isDynamicEntry: true });
+  expect(gzipSync((sealed as { code: string }).code).length).toBeLessThan(22_000);
+  const output = all.filter((chunk) => chunk !== sealed);
   const modules = output.flatMap((chunk) =>
     chunk.type === 'chunk'
       ? Object.entries(chunk.modules).flatMap(([id, { renderedLength }]) => (renderedLength > 0 ? [id] : []))
@@ -707,10 +712,10 @@ test('a bundle with a client and a collection has no replica, storage or transpo
   );
   expect(modules.some((id) => id.endsWith('remote-collection.ts'))).toBe(true);
   const heavy =
-    /crdts\/(engine\/engine|replica)\.ts|replica\/replica\.ts|src\/runtime\/(node\/(?!limits)|mesh)|platform\/(storage|transport)|node_modules|node:/;
+    /crdts\/(engine\/engine|replica)\.ts|replica\/replica\.ts|src\/runtime\/(node\/(?!limits)|mesh)|platform\/(storage|transport(?!\/sealed-http\/contract))|node_modules|node:/;
   expect(modules.filter((id) => heavy.test(id))).toEqual([]);
   const bytes = output.reduce((sum, chunk) => sum + ('code' in chunk ? gzipSync(chunk.code).length : 0), 0);
-  expect(bytes).toBeLessThan(111_000);
+  expect(bytes).toBeLessThan(113_000);
 });
 
 test('a query that cannot match throws over HTTP as in a store', async () => {
