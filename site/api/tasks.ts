@@ -63,7 +63,7 @@ export const EXPORTS: Groups = {
     ReauthorizeOptions SpaceRight`,
   'Write rules and server functions': `
     Rule ReadingRule BatchRule AnyRule ProposedWrite SpaceReader Backend ServerFunctions ServerFunction FunctionCall`,
-  'Manage spaces': 'SpacesOperator ListSpacesOptions SpaceChange SpacesWait Placement',
+  'Manage spaces': 'SpacesOperator ListSpacesOptions SpaceChange SpacesWait OpenSpaceOptions Placement',
   'Use agreed keys, locks and queues': `
     Coordinating CallOptions AgreedKey AgreedValue AgreedUpdate AgreedReadOptions LockOptions HeldLock LeaseHandle Lease
     LeaseOptions LeaseHolder Queue AddJobOptions WorkOptions QueueWorker Job QueuedJob QueueCounts AgreementOperator
@@ -77,7 +77,7 @@ export const EXPORTS: Groups = {
   'Restore and repair': `
     restore restoreCluster planClusterRestore compact RestoreOptions RestoreProgress Restored RestoredSpaces
     ClusterRestoreOptions ClusterRestoreProgress RestoredCluster ClusterRestorePlan PlannedChain PlannedSpaces
-    DamagedBackup RecoveryOperator RecoveryOptions RecoveryStatus RecoveryDevice TurnedAway CompactOptions
+    DamagedBackup RecoveryOperator RecoveryOptions RecoveryStatus RecoveryDevice TurnedAway SuspendedRight CompactOptions
     Compacted Lost`,
   'Find and tune peers': 'nearby NearbyOptions Nearby Sighting SwarmOptions Pace DetectorOptions',
   'Read the status': `

@@ -30,7 +30,7 @@ test("without the window, law 15 fails for a member's row, and prints the story"
   await load().TWIN_SETTINGS.tasks(story);
   await expect(load(WITHOUT_WINDOW).TWIN_SETTINGS.tasks(story)).rejects.toMatchObject({
     facts: { violation: 'Law15', seed: 1, replay: [6] },
-    message: expect.stringMatching(/notes\/\d+\.text[^]*takes a backup[^]*a script: batch[^]*the cluster is restored/),
+    message: expect.stringMatching(/has unsent writes[^]*takes a backup[^]*a script: batch[^]*the cluster is restored/),
   });
 });
 
