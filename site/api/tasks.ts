@@ -31,7 +31,8 @@ export const OPEN_OPTIONS: Groups = {
   'Store the data': 'dir storage durability name role',
   'Connect to a cluster': 'join listen key discovery swarm addresses cluster alone rejoin',
   'Run a leaf': 'token user interests space appVersion',
-  'Serve an app from a member': 'validate functions oidc authorize authorizeCacheMs authorizeTimeoutMs minAppVersion',
+  'Serve an app from a member':
+    'validate withoutRules functions oidc authorize authorizeCacheMs authorizeTimeoutMs minAppVersion',
   'Operate a member': 'backups spaces',
   'Tune consistency and timing': 'w r pace detector',
   'Log and debug': 'logger journal',

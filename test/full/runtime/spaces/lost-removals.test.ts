@@ -128,7 +128,7 @@ test('a revocation takes effect again', async () => {
 
 test('a device can neither read nor change a note, nor use one of another cluster', () => {
   const logger = { debug() {}, info() {}, warn() {}, error() {} };
-  const cipherOf = (each: string) => noteCipherOf(new Keyring(each, logger));
+  const cipherOf = (each: typeof key) => noteCipherOf(new Keyring(each, logger));
   const [ours, theirs] = [cipherOf(key), cipherOf(generateKey())];
   const sealed = Buffer.from(ours.seal(Buffer.from('bob was removed')));
   expect([sealed.includes('bob'), Buffer.from(ours.open(sealed) ?? []).toString()]).toEqual([false, 'bob was removed']);
