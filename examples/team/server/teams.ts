@@ -69,12 +69,12 @@ export const functions = {
   async revokeInvitation(store: Store, { user, input }: FunctionCall) {
     const { team, id } = parse({ team: z.uuid(), id: z.hash('sha256') }, input);
     await using space = await store.space(teamSpace(team));
-    await requireAdmin(space, user);
+    await requireAdmin(store, space, user);
     await space.refresh(`invitations/${id}`, { r: 'quorum' });
     await collection(space.with(QUORUM), invitations).delete(id);
   },
 
-  /** For a user who is in the team already, it only repeats the last steps, and returns their role. Otherwise null. */
+  /** For a user who is in the team already, it only repeats the last step, and returns their role. Otherwise null. */
   async join(store: Store, { user, input }: FunctionCall) {
     const Team = z.uuid('This invitation link is not valid. Check that you have copied all of it.');
     const { team, secret, name } = parse({ team: Team, secret: z.string(), name: Name }, input);
@@ -82,7 +82,6 @@ export const functions = {
     const member = await memberOf(space, user);
     const teamName = await nameOf(space);
     if (member !== undefined) {
-      await store.spaces.reauthorize({ user, space: space.name });
       await list(store, user, team, teamName);
       return member.role;
     }
@@ -158,13 +157,17 @@ async function claim(store: Store, space: Space, id: string, user: string) {
   return rows.get(id)?.usedBy.length === 1 ? invitation.role : undefined;
 }
 
-async function requireAdmin(space: Space, user: string) {
+async function requireAdmin(store: Store, space: Space, user: string) {
+  if (store.status().suspended?.some((each) => each.user === user && [space.name, ''].includes(each.space)))
+    throw refusal(
+      'Your role was changed after the backup that the server was restored from. Ask the owner of the team.',
+    );
   if (!canManage((await memberOf(space, user))?.role)) throw refusal('Only an admin of the team can do this.');
 }
 
 /** After a restore, an admin may be one whose removal has yet to return. What they did to others would outlast that. */
 async function requireGranter(store: Store, space: Space, user: string) {
-  await requireAdmin(space, user);
+  await requireAdmin(store, space, user);
   if (store.status().recovery?.isOpen && (await memberOf(space, user))?.role !== 'owner')
     throw refusal('While the server recovers from a backup, only the owner of the team can do this.');
 }

@@ -71,7 +71,7 @@ export async function waitForUpload(isUploading: () => boolean | Promise<boolean
 /** Throws `WritesUnsent` unless `count` is 0. */
 export function checkSent(count = 0): void {
   if (count === 0) return;
-  const text = `${count} changes or files are on no member. Sync or dismiss them, or set isForced. status().device says more.`;
+  const text = `${count} changes or files are on no member. Sync or dismiss them, or set isForced. status().device says more. After a restore, the operator may have to decide first.`;
   throw new HearsayError('WritesUnsent', text, { count });
 }
 

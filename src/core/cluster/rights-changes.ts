@@ -4,7 +4,7 @@
  *     ASK        a call of `reauthorize` (src/runtime/spaces/rights/reauthorizations.ts)
  *     ANSWERED   what `authorize` answered after such a call, or when it first answered with less
  *     DOUBTS     one of those two that the cluster had lost, and a device has returned (replica/recovery/rights-notes.ts)
- *     SETTLED    the end of the doubts that are older than this record
+ *     SETTLED    the end of a doubt. A note of a later change may still return, so it names the time up to which it applies.
  *
  * Each prefix is followed by the user, a line feed and the space. Neither contains a control character, and empty means all.
  * The paths and values are stored, and members of other releases read them, so their format must not change.
@@ -48,10 +48,12 @@ export interface SuspendedRight {
   readonly atMs: number;
 }
 
-/** `time` is the timestamp of the change. `access` is null if the answer after it is unknown. */
 interface Change {
   readonly time: number;
+  /** Null if the answer after it is unknown. */
   readonly access: Access | null;
+  /** In a doubt: `authorize` has since answered with more than `access`. */
+  readonly isExceeded?: boolean;
 }
 
 export const pathOfRight = (prefix: Path, { user, space }: Whose): Path =>
@@ -69,36 +71,58 @@ export const isChangeOfRight = (path: Path): boolean =>
 const liveAt = (engine: Engine, path: Path): Entry[] => ofKind(engine.read(path).entries, 'live');
 const accessIn = ([read, write]: readonly unknown[]): Access | null =>
   isTextList(read) && isTextList(write) ? { read, write } : null;
+const allowsNothing = ({ access, isExceeded }: Change): boolean => !access?.read.length || isExceeded === true;
 const latest = (changes: readonly Change[]): Change | undefined =>
-  changes.toSorted((a, b) => b.time - a.time || Number(b.access === null) - Number(a.access === null))[0];
+  changes.toSorted((a, b) => b.time - a.time || Number(allowsNothing(b)) - Number(allowsNothing(a)))[0];
 
-/** The timestamp of the latest record under `prefix` about the user in any of `spaces`, or 0. */
-function latestTime(engine: Engine, prefix: Path, user: string, spaces: readonly string[]): number {
-  const entries = spaces.flatMap((space) => liveAt(engine, pathOfRight(prefix, { user, space })));
+/** The timestamp of the last `reauthorize` that names the user and one of `spaces`, or 0. */
+function askedAt(engine: Engine, user: string, spaces: readonly string[]): number {
+  const entries = spaces.flatMap((space) => liveAt(engine, pathOfRight(ASK, { user, space })));
   return Math.max(0, ...entries.map(({ time }) => time));
 }
 
 /** Doubts about this right count only if they are later. A call counts too, because it may precede the note's return. */
-const settledAt = (engine: Engine, { user, space }: Whose): number =>
-  Math.max(latestTime(engine, SETTLED, user, [space, '']), latestTime(engine, ASK, user, space === '' ? [] : [space]));
+function settledAt(engine: Engine, whose: Whose): number {
+  const times = liveAt(engine, pathOfRight(SETTLED, whose)).map(({ body, time }) => itemsOf(body)[0] ?? time);
+  const askedTime = whose.space === '' ? 0 : askedAt(engine, whose.user, [whose.space]);
+  return Math.max(askedTime, ...times.filter((time) => typeof time === 'number'));
+}
 
-/** An empty `space` stands for all. Doubts do not expire, so neither does this record. */
-export const settle = (whose: Whose): Edit => setRegister(pathOfRight(SETTLED, whose), true, 0);
+/** Settles the changes up to `time`, or else up to now. Doubts do not expire, so neither does this record. */
+export const settle = (whose: Whose, time?: number): Edit =>
+  setRegister(pathOfRight(SETTLED, whose), time === undefined ? [] : [time], 0);
 
-const doubtsAt = (engine: Engine, whose: Whose): Change[] =>
-  liveAt(engine, pathOfRight(DOUBTS, whose)).flatMap(({ body }) => {
-    const [time, ...access] = itemsOf(body);
-    return typeof time === 'number' ? { time, access: accessIn(access) } : [];
+/** The latest doubt that is stored for exactly this user and space, unless it is settled. */
+function doubtAt(engine: Engine, whose: Whose): Change | undefined {
+  const doubts = liveAt(engine, pathOfRight(DOUBTS, whose)).flatMap(({ body }) => {
+    const [time, read, write, isExceeded] = itemsOf(body);
+    return typeof time === 'number' ? { time, access: accessIn([read, write]), isExceeded: isExceeded === true } : [];
   });
+  return latest(doubts.filter(({ time }) => time > settledAt(engine, whose)));
+}
 
-const setDoubt = (whose: Whose, { time, access }: Change): Edit =>
-  setRegister(pathOfRight(DOUBTS, whose), access ? [time, [...access.read], [...access.write]] : [time], 0);
+const setDoubt = (whose: Whose, { time, access, isExceeded = false }: Change): Edit =>
+  setRegister(pathOfRight(DOUBTS, whose), access ? [time, [...access.read], [...access.write], isExceeded] : [time], 0);
+
+/** The doubts that are not settled, of one user or of all. */
+function openDoubts(engine: Engine, user?: string): (Whose & Change)[] {
+  const prefix = user === undefined ? DOUBTS : pathOfRight(DOUBTS, { user, space: '' });
+  return Array.from(engine.storedRows(prefix, endOfPrefix(prefix))).flatMap(([path, record]) => {
+    const whose = whoseRight(DOUBTS, path);
+    const doubt = record === null ? undefined : doubtAt(engine, whose);
+    return doubt === undefined ? [] : { ...whose, ...doubt };
+  });
+}
+
+/** Returns the edits that settle the user's known doubts. */
+export const settleAll = (engine: Engine, user: string): Edit[] =>
+  openDoubts(engine, user).map((doubt) => settle(doubt, doubt.time));
 
 /** Returns the edit that records a lost change at `path` as a doubt. Returns null if something later is known. */
 export function doubtFrom(engine: Engine, path: Path, { time, body }: Entry): Edit | null {
   const isAnswer = path.startsWith(ANSWERED);
   const whose = whoseRight(isAnswer ? ANSWERED : ASK, path);
-  if (time <= Math.max(settledAt(engine, whose), latest(doubtsAt(engine, whose))?.time ?? 0)) return null;
+  if (time <= Math.max(settledAt(engine, whose), doubtAt(engine, whose)?.time ?? 0)) return null;
   return setDoubt(whose, { time, access: isAnswer ? accessIn(itemsOf(body)) : null });
 }
 
@@ -119,19 +143,18 @@ export function checkAnswer(
 ): { readonly isSuspended: boolean; readonly edits: Edit[] } {
   const { user, space } = whose;
   const isGranted = access.read.length > 0;
-  const isOpen = ({ time }: Change): boolean => time > settledAt(engine, whose);
-  const own = doubtsAt(engine, whose).filter(isOpen);
-  const doubt = latest([...own, ...doubtsAt(engine, { user, space: '' }).filter(isOpen)]);
+  const own = doubtAt(engine, whose);
+  const both = [own ?? [], doubtAt(engine, { user, space: '' }) ?? []].flat();
+  const doubt = latest(both.filter(({ time }) => time > settledAt(engine, whose)));
   if (isGranted && doubt && !(doubt.access && containsAccess(doubt.access, access)))
-    // Only a doubt without a right is listed.
-    return { isSuspended: true, edits: doubt.access ? [setDoubt(whose, { time: doubt.time, access: null })] : [] };
-  const edits = own.length > 0 ? [settle(whose)] : [];
+    return { isSuspended: true, edits: allowsNothing(doubt) ? [] : [setDoubt(whose, { ...doubt, isExceeded: true })] };
+  const edits = own && doubt ? [settle(whose, doubt.time)] : [];
 
   const path = pathOfRight(ANSWERED, whose);
   const stored = latest(liveAt(engine, path).map(({ time, body }) => ({ time, access: accessIn(itemsOf(body)) })));
   const isLess = !containsAccess(access, stored?.access ?? before ?? access);
   const isMore = !containsAccess(stored?.access ?? access, access);
-  const isConfirmed = isGranted && latestTime(engine, ASK, user, [space, '']) > (stored?.time ?? 0);
+  const isConfirmed = isGranted && askedAt(engine, user, [space, '']) > (stored?.time ?? 0);
   if (isLess || isMore || (isConfirmed && (stored !== undefined || hasRoom(engine, user))))
     edits.push(setRegister(path, [[...access.read], [...access.write]], nowMs + REVOCATION_MS));
   return { isSuspended: false, edits };
@@ -143,11 +166,7 @@ function hasRoom(engine: Engine, user: string): boolean {
 }
 
 /** Lists the doubts that leave no right, ordered by user. */
-export function suspendedIn(engine: Engine): SuspendedRight[] {
-  return Array.from(engine.storedRows(DOUBTS, endOfPrefix(DOUBTS))).flatMap(([path, record]) => {
-    const whose = whoseRight(DOUBTS, path);
-    const doubt = record === null ? undefined : latest(doubtsAt(engine, whose));
-    const isListed = doubt !== undefined && !doubt.access?.read.length && doubt.time > settledAt(engine, whose);
-    return isListed ? { ...whose, atMs: wallMsOf(doubt.time) } : [];
-  });
-}
+export const suspendedIn = (engine: Engine): SuspendedRight[] =>
+  openDoubts(engine)
+    .filter(allowsNothing)
+    .map(({ user, space, time }) => ({ user, space, atMs: wallMsOf(time) }));

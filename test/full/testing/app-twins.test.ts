@@ -25,7 +25,9 @@ test.each(['board with prefixes', 'trash'] as const)('a restore ends like a rest
   expect(counts['records that the backup lacks']).toBeGreaterThan(0);
 });
 
-test("without the window, law 15 fails for a member's row, and prints the story", { timeout }, async () => {
+test("without the window, law 15 fails because a member's row stays on the devices, and prints the story", {
+  timeout,
+}, async () => {
   const story = { seed: 1, runs: 1, replay: [6] };
   await load().TWIN_SETTINGS.tasks(story);
   await expect(load(WITHOUT_WINDOW).TWIN_SETTINGS.tasks(story)).rejects.toMatchObject({

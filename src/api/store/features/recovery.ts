@@ -14,7 +14,7 @@ import {
   ASK,
   DOUBTS,
   SETTLED,
-  settle,
+  settleAll,
   type SuspendedRight,
   suspendedIn,
 } from '../../../core/cluster/rights-changes.ts';
@@ -90,9 +90,9 @@ export function memberRecovery(space: LocalSpace, randomBytes: (count: number) =
     return last.progress;
   };
 
-  const write = async (edit: Edit): Promise<void> => {
+  const write = async (...edits: Edit[]): Promise<void> => {
     node.checkGuards();
-    node.change((_, at) => replica.admin.writeSystem(edit, at));
+    node.change((_, at) => edits.map((edit) => replica.admin.writeSystem(edit, at)));
     await node.disk.limited(node.flush());
   };
 
@@ -134,7 +134,7 @@ export function memberRecovery(space: LocalSpace, randomBytes: (count: number) =
       check('user', user, isUser(user), 'a user id');
       space.checkOpen();
       node.disk.checkRoom();
-      await write(settle({ user, space: '' }));
+      await write(...settleAll(replica.engine, user));
       config.logger.warn({ user }, 'the suspended rights of a user apply again');
     },
     leaveUndecided: () => writeOutcome('undecided', WINDOW_MS_DEFAULT),

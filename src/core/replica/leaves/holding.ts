@@ -151,7 +151,8 @@ export class Holding {
       const isNew = identity.cluster === null;
       this.#letAllGo();
       const hidden = outside(before, granted);
-      // A leaf accepts the loss of a whole named space only if the holders have its events (known-rights.ts).
+      // A leaf accepts the loss of a whole named space only if the holders have its events, or its token is revoked
+      // (space-leaf.ts). No link will follow on which it could learn more.
       if (granted?.length === 0 && this.#core.space) this.hidden.giveUp();
       else if (!isNew)
         this.hidden.hide(hidden.flatMap(([start, end]) => Array.from(engine.records(start, end), ([path]) => path)));

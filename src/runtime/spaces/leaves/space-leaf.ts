@@ -22,6 +22,7 @@ import {
 } from '../../../core/protocol/space-preamble.ts';
 import type { Replica } from '../../../core/replica/replica.ts';
 import { isSameList, mergeLists, Quorums } from '../../../core/spaces/holder-list.ts';
+import { lastCopyCountIn } from '../../../core/replica/recovery/kept-data.ts';
 import { SpaceReplica, spaceOptions } from '../../../core/spaces/space-replica.ts';
 import type { DialOnce } from '../../../platform/transport/contract.ts';
 import { isRefusal } from '../../../platform/transport/redial.ts';
@@ -213,6 +214,8 @@ export class SpaceLeaf {
   signInChanged(): void {
     const { claims } = this.rights;
     if (this.#parts.signIn?.isRevoked !== true || claims === undefined || this.#answer === null) return;
+    // ⚑ history-kept: an app also revokes a token to issue a wider one.
+    if (this.#parts.node.delivery.isTurnedAway || lastCopyCountIn(this.#storage) > 0) return;
     if (!grantIn(claims, this.#name)) this.#allowed({ read: [], write: [], isFromApp: false });
   }
 

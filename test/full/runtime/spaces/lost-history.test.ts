@@ -237,6 +237,23 @@ test('[history-kept] a token with fewer prefixes hides saved keys after a restor
   await eventually(() => expect([keysOf(app.member), pairsOf(app.member)]).toEqual([['team/ann', 'team/bob'], []]));
 });
 
+test('a device that is turned away keeps the space when its token is revoked', async () => {
+  const app = await startApp();
+  const wide = () => ({ token: issueToken(key, { user: 'ann', spaces: [{ name: 'new', mode: 'write' }] }) });
+  await app.write('ann', 'new', ['task'], wide());
+  await app.restore();
+  {
+    await using ann = await app.device('ann');
+    const space = await ann.space('new');
+    await turnedAwayOn(ann);
+    await app.member.revokeUser('ann');
+    await until(() => JSON.stringify(ann.status()).includes('TokenRevoked'));
+    expect(keysOf(space)).toEqual(['task']);
+  }
+  await app.device('ann', wide());
+  await eventually(async () => expect(keysOf(await app.member.space('new'))).toEqual(['task']));
+});
+
 test('a device with the last copy of a key that it may only read is not destroyed by accident', async () => {
   const app = await startApp();
   await app.member.register('price').set(4);

@@ -23,23 +23,24 @@ async function startApp() {
   const url = `http://127.0.0.1:${port}`;
   const authorize = ({ user, space }: { user: string; space: string }): Authorization => app.rights[`${user} ${space}`];
   const options = { key, authorize, listen: { port, console: false }, limits: { slotCount: 1024 } };
-  const device = () =>
+  const device = (user = 'ann') =>
     openStore({
       role: 'leaf',
-      dir: join(dir, 'ann'),
+      dir: join(dir, user),
       join: [url],
-      token: issueToken(key, { user: 'ann' }),
+      token: issueToken(key, { user }),
       pace: QUICK,
     });
   const app = {
     url,
+    device,
     rights: { ...IN_BACKUP },
     member: await openMember(options),
     /** Resolves to the plan, or to the code of the error. */
     read: (user: string, token = issueToken(key, { user })) =>
       new Client(url, { token }).space('team').register('plan').get().catch(codeOf),
     /** Ann's device connects before and after. */
-    async restore() {
+    async restore(returnsFirst?: () => Promise<void>) {
       {
         await using ann = await device();
         await ann.synced();
@@ -48,6 +49,7 @@ async function startApp() {
       await restoreCluster({ dir: join(dir, 'restored'), from: [join(dir, 'all.backup')], key });
       app.rights = { ...IN_BACKUP };
       app.member = await openMember({ ...options, dir: join(dir, 'restored') });
+      await returnsFirst?.();
       await (await device()).synced();
     },
   };
@@ -92,6 +94,36 @@ test('a removal is not pushed out by a hundred other changes, and is settled onc
   app.rights['bob team'] = null;
   expect(await app.read('bob')).toBe('NotPermitted');
   expect(app.member.status().suspended?.filter(({ user }) => user === 'bob')).toEqual([]);
+});
+
+test('a note that is settled does not cancel a later one that returns after it', async () => {
+  const app = await startApp();
+  const connectBob = async () => {
+    await using bob = await app.device('bob');
+    await bob.synced();
+  };
+  await app.member.spaces.reauthorize({ user: 'bob', space: 'team' });
+  expect(await app.read('bob')).toBe('secret');
+  await connectBob();
+  app.rights['bob team'] = null;
+  await app.member.spaces.reauthorize({ user: 'bob', space: 'team' });
+  await app.restore(async () => {
+    await connectBob();
+    expect(await app.read('bob')).toBe('secret');
+    await app.member.recovery.resume('bob');
+  });
+  expect(await app.read('bob')).toBe('AuthorizeFailed');
+});
+
+test('a lowered right applies once authorize agrees with it', async () => {
+  const app = await startApp();
+  app.rights['cat team'] = 'read';
+  await app.member.spaces.reauthorize({ user: 'cat', space: 'team' });
+  await app.read('cat');
+  await app.restore();
+  expect(await app.read('cat')).toBe('AuthorizeFailed');
+  app.rights['cat team'] = 'read';
+  expect([await app.read('cat'), app.member.status().suspended]).toEqual(['secret', undefined]);
 });
 
 test('a user who has joined another team after the backup goes on working in the old one', async () => {
