@@ -112,7 +112,7 @@ test('a note that is settled does not cancel a later one that returns after it',
     expect(await app.read('bob')).toBe('secret');
     await app.member.recovery.resume('bob');
   });
-  expect(await app.read('bob')).toBe('AuthorizeFailed');
+  await eventually(async () => expect(await app.read('bob')).toBe('AuthorizeFailed'));
 });
 
 test('a lowered right applies once authorize agrees with it', async () => {
