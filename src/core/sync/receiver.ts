@@ -456,7 +456,8 @@ export class Receiver {
     if (round.target.isEmpty && hasLostDelete() && this.#mayMemberDeliver()) return this.#acknowledge(true);
     if (this.gate?.validateRemovals(round.dead, isInTarget, round.target) === false) return this.#acknowledge(true);
     if (!round.scopes.isEmpty) this.#core.count('round: alive applied');
-    const isLostDelete = hasLostDelete();
+    // The event of an allowed delete may be held back with the rest of the target. Other members would then undo the removal.
+    const isLostDelete = this.#link.held.isEmpty ? hasLostDelete() : engine.walk(round.dead.clone(), 1).length > 0;
     this.#core.confirmed()?.removed(round.dead, '', PATHS_END);
     engine.removeDead(heldOf(engine, round.dead), new Clock());
     if (isLostDelete) this.#hooks.repeatedDelete();

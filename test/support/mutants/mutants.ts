@@ -368,8 +368,8 @@ export const MUTANTS: readonly Mutant[] = [
       ),
       patch(
         'src/core/sync/receiver.ts',
-        '    this.#hooks.from(this.#link, () => engine.complete(round.target));',
-        '    engine.raiseWatermarks(this.#trust.watermarksOf(readClock(this.#link, message.floors)));\n    this.#hooks.from(this.#link, () => engine.complete(round.target));',
+        '    this.#hooks.from(this.#link, () => engine.complete(round.target.minus(this.#link.held)));',
+        '    engine.raiseWatermarks(this.#trust.watermarksOf(readClock(this.#link, message.floors)));\n    this.#hooks.from(this.#link, () => engine.complete(round.target.minus(this.#link.held)));',
       ),
     ],
   },
@@ -1268,7 +1268,11 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'NotReverted',
     ruled: 'a delete without a tombstone is validated',
     patches: [
-      patch('src/core/sync/receiver.ts', 'this.gate?.validateRemovals(round.dead, isInTarget) === false', 'false'),
+      patch(
+        'src/core/sync/receiver.ts',
+        'this.gate?.validateRemovals(round.dead, isInTarget, round.target) === false',
+        'false',
+      ),
     ],
   },
   {

@@ -496,9 +496,10 @@ describe.each([
     leaf.replica.write([addToCounter(line(leaf.replica.node, '-'), 2)], shop.now());
     shop.link(leaf, shop.at(0));
     shop.run(20_000);
-    expect(leaf.replica.stocks.ledgerOf(TEAPOT).givenBy(giver.replica.node, leaf.replica.node)).toBe(
-      isOneAway ? 2n : 0n,
-    );
+    // The leaf cannot tell the gift from saved work that the cluster has lost, so it keeps it.
+    const givenAt = ({ replica }: WireNode) =>
+      replica.stocks.ledgerOf(TEAPOT).givenBy(giver.replica.node, leaf.replica.node);
+    expect([givenAt(shop.at(0)), givenAt(leaf)]).toEqual([0n, 2n]);
     expect([stockOf(shop.at(0)).get(), shop.shares]).toEqual([9, [3, 3, 3]]);
   });
 

@@ -348,11 +348,12 @@ describe.each([1, 3])('random writes, and any order of reconnecting to a cluster
 
   const seeds = Array.from({ length: runs(5) }, (_, at) => 1_000 * SEED + at);
 
-  test.each(seeds)('every write is back once all leaves are (seed %i)', (seed) => {
+  // With 77003, a leaf's own delete is allowed in a round whose events are held back.
+  test.each([...seeds, 77_003])('every write is back once all leaves are (seed %i)', (seed) => {
     const random = new Random(seed);
     const { team, whole, order } = restored(random);
     for (const user of order) team.connect(user, random.pick([0, 3_000, 8_000, SETTLE_MS]), someMembers(team, random));
-    team.world.run(SETTLE_MS);
+    team.run(SETTLE_MS);
     team.expectEverywhere(whole);
     for (const member of team.members) expect(member.count('rules: refused')).toBe(0);
   });
@@ -362,7 +363,7 @@ describe.each([1, 3])('random writes, and any order of reconnecting to a cluster
     const { team, order } = restored(random);
     const present = order.slice(1);
     for (const user of present) team.connect(user, random.pick([0, 8_000, SETTLE_MS]), someMembers(team, random));
-    team.world.run(SETTLE_MS);
+    team.run(SETTLE_MS);
     team.decline();
     team.expectEverywhere(contentsOf(team.member), present);
   });
