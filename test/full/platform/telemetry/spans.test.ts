@@ -230,7 +230,8 @@ describe('the log lines of a request', () => {
     const [ann, bob, cem] = await cluster({ logger: recorder(lines) });
     await Promise.all([bob.close(), cem.close()]);
     const names = { requestId: 'order-17', traceId: TRACE_ID };
-    const headers = { 'x-request-id': 'order-17', traceparent: TRACEPARENT };
+    const authorization = `Bearer ${await ann.createToken({ name: 'shop', mode: 'write' })}`;
+    const headers = { 'x-request-id': 'order-17', traceparent: TRACEPARENT, authorization };
     await put(ann, '?w=all&timeoutMs=1', headers);
     await fetch(`${ann.address}/v1/keys/x?r=all&timeoutMs=1`, { headers });
     const own = (): Line[] => lines.filter(({ fields }) => fields['requestId'] === 'order-17');
