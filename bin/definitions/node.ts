@@ -182,9 +182,10 @@ the tsx or Vite that is installed in the module's project. See
 docs/apps/WRITE-RULES.md and docs/backend/BACKEND.md.
 
 A node refuses to start without the rules, authorize, backend, sign-in
-provider, TLS or backups of its last start. Name those that you give up in
---without, once. "--without rules" also tells the cluster that it no longer
-has write rules. Until then, a member without them takes no writes from users.
+provider, TLS, backups, --backup-keep or --backup-size of its last start. Name
+those that you give up in --without, once. "--without rules" also tells the
+cluster that it no longer has write rules. Until then, a member without them
+takes no writes from users.
 
 With a sign-in provider, the module of --authorize may export identify, with or
 without authorize. See docs/apps/SIGN-IN.md.

@@ -11,7 +11,16 @@ export type Flags = Readonly<Record<string, readonly string[]>>;
 export const ONE_START: readonly string[] = ['dir', 'rejoin', 'ask-key', 'qr', 'json', 'without'];
 
 /** The values of `start --without` (bin/service/safeguards.ts). */
-export const SAFEGUARDS = ['rules', 'authorize', 'backend', 'oidc', 'tls', 'backups'] as const;
+export const SAFEGUARDS = [
+  'rules',
+  'authorize',
+  'backend',
+  'oidc',
+  'tls',
+  'backups',
+  'backup-keep',
+  'backup-size',
+] as const;
 export type Safeguard = (typeof SAFEGUARDS)[number];
 
 /** Returns an object that fills while the command line is parsed. It includes options that a variable sets. */

@@ -20,6 +20,9 @@ const OPTIONS: Readonly<Record<Safeguard, { readonly on: RegExp; readonly all?: 
   oidc: { on: /^oidc-/ },
   tls: { on: /^tls-/ },
   backups: { on: /^backups$/, all: /^backup/ },
+  // With their defaults, the next backup may delete the older ones.
+  'backup-keep': { on: /^backup-keep$/ },
+  'backup-size': { on: /^backup-size$/ },
 };
 
 /** An empty value, as from an unset variable in a Compose file, counts as unset. */
@@ -32,8 +35,9 @@ export function checkSafeguards(dir: string, typed: Flags, without: readonly Saf
   if (both !== undefined) throw usageFailure(`--without ${both} contradicts another option.`, 'Omit one of the two.');
   const saved = savedFlags(dir);
   const isReplaced = (each: Safeguard): boolean => (each === 'rules' || each === 'authorize') && has(typed, 'backend');
+  const isMoot = (each: Safeguard): boolean => each.startsWith('backup-') && !has(typed, 'backups');
   const dropped = (Object.keys(OPTIONS) as Safeguard[]).filter(
-    (each) => has(saved, each) && !has(typed, each) && !isReplaced(each) && !without.includes(each),
+    (each) => has(saved, each) && !has(typed, each) && !isReplaced(each) && !isMoot(each) && !without.includes(each),
   );
   if (dropped.length === 0) return;
   const lacking = filterFlags(saved, (name) =>
@@ -43,8 +47,9 @@ export function checkSafeguards(dir: string, typed: Flags, without: readonly Saf
   const kept = filterFlags(typed, (name) => !('backend' in lacking && (name === 'rules' || name === 'authorize')));
   const words = wordsOf({ ...kept, ...lacking, ...filterFlags(kept, (name) => name.startsWith('backup-')) }).flat();
   const names = Object.keys(lacking).map((name) => `--${name}`);
+  const risk = dropped.some((each) => each.startsWith('backup-')) ? ' The default may delete older backups.' : '';
   throw usageFailure(
-    `This node was last started with ${names.join(', ')}, which this command lacks.`,
+    `This node was last started with ${names.join(', ')}, which this command lacks.${risk}`,
     `To go on without, add "--without ${dropped.join(' ')}" once. Otherwise run: ${ownCommand().start} ${oneLine(words.map(shellQuote).join(' '))}`,
   );
 }

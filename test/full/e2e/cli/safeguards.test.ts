@@ -2,6 +2,8 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
+import { checkSafeguards } from '../../../../bin/service/safeguards.ts';
+import { saveSetup, setupOf } from '../../../../bin/service/setup.ts';
 import { run, startNode } from '../../../support/processes/cli-process.ts';
 import { afterEachTidy, later, temporaryDir } from '../../../support/stores.ts';
 
@@ -33,3 +35,17 @@ test('a restart needs the options of the last start, or gives them up by name', 
   later(() => last.stop());
   expect(await run(['set', 'a', 'bad', '--url', last.url])).toMatchObject({ code: 0 });
 }, 120_000);
+
+test.each(['backup-keep', 'backup-size'] as const)('a restart needs a value for --%s, or gives it up', (name) => {
+  const [dir, backups] = [temporaryDir(), ['usb']];
+  saveSetup(dir, setupOf({ backups, [name]: ['1'] }, false));
+  expect(() => checkSafeguards(dir, { backups }, [])).toThrow(
+    expect.objectContaining({
+      message: expect.stringContaining('may delete older backups'),
+      hint: expect.stringMatching(`"--without ${name}".* --backups usb --${name} 1$`),
+    }),
+  );
+  expect(() => checkSafeguards(dir, { backups, [name]: ['2'] }, [])).not.toThrow();
+  expect(() => checkSafeguards(dir, { backups }, [name])).not.toThrow();
+  expect(() => checkSafeguards(dir, {}, ['backups'])).not.toThrow();
+});
