@@ -34,6 +34,8 @@ interface Written extends Removal {
 
 /** The maximum number of concurrent requests. */
 const AT_A_TIME = 128;
+/** The most keys that a message names. */
+const NAMED_MAX = 10;
 
 export async function set(key: string, text: string, options: WriteOptions): Promise<void> {
   const { type = 'register', merge } = options;
@@ -157,16 +159,34 @@ export async function del(keys: readonly string[], options: DeleteOptions): Prom
   const misses = new Misses<string>();
   const trashed: string[] = [];
   const leftBehind = isOfRows && !cascade && !options.json ? new LeftBehind(options) : undefined;
-  for await (const some of (await arePiped(keys, options)) ? pipedKeys(options) : [keys])
-    await forEach(some, options, async (key) => {
-      const answer = await ask<Written>(options, 'DELETE', key, { ...placeQuery(options), cascade });
-      if (answer.dots.length > 0) await leftBehind?.note(key);
-      if (answer.isTrashed !== true) return misses.count(key, answer);
-      trashed.push(key);
-      return answer;
-    });
-  if (!options.json) noteTrashed(trashed);
+  const deleted = { named: new Array<string>(), count: 0 };
+  const deleteKey = async (key: string): Promise<object> => {
+    const answer = await ask<Written>(options, 'DELETE', key, { ...placeQuery(options), cascade });
+    if (answer.dots.length > 0) {
+      if (deleted.count++ < NAMED_MAX) deleted.named.push(key);
+      await leftBehind?.note(key);
+    }
+    if (answer.isTrashed !== true) return misses.count(key, answer);
+    trashed.push(key);
+    return answer;
+  };
+  try {
+    for await (const some of (await arePiped(keys, options)) ? pipedKeys(options) : [keys])
+      await forEach(some, options, deleteKey);
+  } catch (error) {
+    if (!options.json) noteDeleted(deleted.named, deleted.count);
+    throw error;
+  } finally {
+    if (!options.json) noteTrashed(trashed);
+  }
   await noteMissedKeys('del', misses, options);
+}
+
+/** Each key has its own request, so an error does not mean that nothing was deleted. */
+function noteDeleted(named: readonly string[], count: number): void {
+  if (count === 0) return;
+  const more = count > named.length ? ` and ${exactCountText(count - named.length)} more` : '';
+  note(`Deleted in spite of the error: ${named.toSorted().map(jsonText).join(', ')}${more}.`);
 }
 
 function noteTrashed([first, ...others]: readonly string[]): void {
@@ -195,7 +215,8 @@ async function arePiped(keys: readonly string[], options: PlaceOptions): Promise
 
 /**
  * Writes the items concurrently in batches, and prints the results in order. In a session it writes one at a time,
- * because each request needs the token from the previous one.
+ * because each request needs the token from the previous one. If a write fails, it finishes that batch, and then
+ * throws the first error.
  */
 async function forEach<Item>(
   items: readonly Item[],
@@ -204,7 +225,10 @@ async function forEach<Item>(
 ): Promise<void> {
   const size = options.session === undefined ? AT_A_TIME : 1;
   for (let at = 0; at < items.length; at += size) {
-    for (const answer of await Promise.all(items.slice(at, at + size).map(write))) await printWritten(options, answer);
+    const results = await Promise.allSettled(items.slice(at, at + size).map(write));
+    for (const result of results) if (result.status === 'fulfilled') await printWritten(options, result.value);
+    const failed = results.find((result) => result.status === 'rejected');
+    if (failed !== undefined) throw failed.reason;
   }
 }
 

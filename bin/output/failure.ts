@@ -79,6 +79,8 @@ export const HINTS: Readonly<Record<string, string>> = {
   TokenRevoked: 'Run "hearsay token create" on the machine of a node to get a new token.',
   NotPermitted:
     "Get the required mode and prefix. Rights come from the token or, in a space, from the app's authorize function.",
+  WriteRefused:
+    'Write rules apply to the owner and to admin tokens too. Pass --token-file with a token from "hearsay token issue" for a user whom they allow, or write from the code of the server.',
   NotRemoved:
     'Start the node without --rejoin. If it was removed while it was off, it then says so, and --rejoin works.',
   DependencyMissing: 'Install the package next to hearsay.',
@@ -132,6 +134,9 @@ function hintOf(
   error: Error & { readonly facts?: Readonly<Record<string, unknown>> },
 ): string | undefined {
   if (code === 'Unreachable') return unreachableHint(error);
+  // These messages have their own next step, and the usual hint would contradict it.
+  if (code === 'NotPermitted' && /\ballowAgreement\b/.test(error.message)) return undefined;
+  if (code === 'WriteRefused' && /\bquota (of|is) \d/.test(error.message)) return undefined;
   if (code === 'NotPermitted' && error.facts?.['space'] !== undefined) return 'See: hearsay token issue --help';
   return HINTS[code];
 }
