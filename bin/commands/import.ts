@@ -24,7 +24,7 @@ import { CHARS_A_REQUEST, ITEMS_A_REQUEST } from '../import/requests.ts';
 import { type Item, Ledgers, mayBeOfStock } from '../import/ledgers.ts';
 import { Skipped } from '../import/skipped.ts';
 import { StockImport } from '../import/stocks.ts';
-import { count } from '../import/table.ts';
+import { checkPrefix, count } from '../import/table.ts';
 import { cutLine, note, print, printJson } from '../output/output.ts';
 import { Progress } from '../output/progress.ts';
 import { sourceOf } from '../access/source.ts';
@@ -107,7 +107,7 @@ async function previewExport(
   warnings?: readonly string[],
 ): Promise<void> {
   const { json, skip = 0, prefix = '' } = options;
-  const first: object[] = [];
+  const items: Item[] = [];
   let [at, itemCount, openCount] = [0, 0, 0];
   for await (const lines of linesOf(file, chunks)) {
     for (const line of lines) {
@@ -115,10 +115,11 @@ async function previewExport(
       if (++at <= skip || isBlank(line)) continue;
       const item = itemOf(line, at);
       if (item instanceof Failure) throw item;
-      if (kindOf(item) === 'item' && !isContents(item) && ++itemCount <= ROWS_SHOWN)
-        first.push(prefixed(item.json, prefix));
+      if (kindOf(item) === 'item' && !isContents(item) && ++itemCount <= ITEMS_A_REQUEST) items.push(item);
     }
   }
+  checkFirstItems(items, options);
+  const first = items.slice(0, ROWS_SHOWN).map((item) => prefixed(item.json, prefix));
   if (openCount > 0) throw new Failure(EXIT.failed, 'InvalidItem', truncated(at).message);
   if (json) return await printJson({ file, format: 'export', items: itemCount, first, warnings });
   await print(`format     export\nitems      ${count(itemCount)}\n`);
@@ -127,6 +128,12 @@ async function previewExport(
 }
 
 const isContents = ({ json }: Item): boolean => 'type' in json && /^file-(hashes|chunk)$/.test(String(json.type));
+
+/** A pipe cannot be read twice, so the items of the first request stand for all. An import that resumes has passed. */
+function checkFirstItems(items: readonly Item[], options: ImportOptions): void {
+  const values = items.filter((item) => !isContents(item)).map(({ json }) => json);
+  if (!options.skip) checkPrefix(values, options);
+}
 
 function prefixed(json: object, prefix: string): object {
   const { key } = json as { key: unknown };
@@ -178,6 +185,7 @@ async function importExport(
     }
   };
   const sendAll = async (): Promise<void> => {
+    if (doneCount === 0) checkFirstItems(items, options);
     await send(items);
     [items, chars] = [[], 0];
     progress.show(bytes, total);

@@ -142,7 +142,8 @@ Corrupt records are left out and listed at the end. The exit code is then 1.
 records, except counters.
 
 The exit code is also 1 if the node knows of writes that it lacks. If the export
-lacks most keys of the --out file, that file is kept as FILE.earlier.`,
+lacks most keys of the --out file, or any while the node is not current, that
+file is kept as FILE.earlier.`,
     )
     .addHelpText(
       'after',
@@ -171,6 +172,7 @@ lacks most keys of the --out file, that file is kept as FILE.earlier.`,
     .option('--rows <member>', 'JSON: the member that has the rows, such as cards or data.items')
     .option('--replace-slash <text>', 'put this in place of each slash in an id')
     .option('--prefix <prefix>', 'put this before each key, such as people/')
+    .option('--allow-double-prefix', 'add --prefix although the keys already begin with it')
     .option('--dry-run', 'check the file and show its first rows; needs a node only with --collection')
     .addOption(new Option('--format <format>', 'default: detected').choices(['csv', 'json', 'jsonl', 'export']))
     .option('--encoding <name>', 'such as windows-1250; default: detected')

@@ -10,7 +10,7 @@ import { checkShown } from './collection/shown.ts';
 import { csvTable } from './csv.ts';
 import { decodeFile } from './decode.ts';
 import { jsonTable } from './json.ts';
-import { type Checked, checkRows, count, type Row, type Table, type TableOptions } from './table.ts';
+import { type Checked, checkPrefix, checkRows, count, type Row, type Table, type TableOptions } from './table.ts';
 import { StockImport, type StockOptions } from './stocks.ts';
 import { Upload } from './upload.ts';
 
@@ -39,6 +39,7 @@ export function readTable(file: string, bytes: Buffer, options: TableOptions): C
   const read = format === 'csv' ? csvTable(text, options) : jsonTable(text, options, format === 'jsonl');
   const table = withAmounts(read, options);
   const checked = checkRows(table, options.prefix ?? '');
+  checkPrefix(table.rows(), options);
   const warnings = [...(warning === undefined ? [] : [warning]), ...(table.warnings ?? []), ...checked.warnings];
   return { ...table, ...checked, encoding, warnings };
 }

@@ -19,6 +19,7 @@ export interface TableOptions {
   readonly ignore?: readonly string[];
   readonly replaceSlash?: string;
   readonly prefix?: string;
+  readonly allowDoublePrefix?: boolean;
   readonly encoding?: string;
   readonly delimiter?: string;
   readonly headerLine?: number;
@@ -191,6 +192,22 @@ export function checkRows(table: Table, prefix: string): Checked {
   if (first === undefined) return { rowCount: lines.size, warnings: [] };
   const warning = `Line ${lines.get(first)}: the id ${quoted(first)} has a slash, so a collection under ${quoted(prefix)} will not show the row. Rows with such an id: ${count(slashed.length)}. ${SLASH_HINT}`;
   return { rowCount: lines.size, warnings: [warning] };
+}
+
+/** Throws if the keys of all `rows` already begin with `--prefix`, as in an export of that prefix. */
+export function checkPrefix(rows: Iterable<{ readonly key?: unknown }>, options: TableOptions): void {
+  const { prefix = '', allowDoublePrefix, makeIds } = options;
+  if (prefix === '' || allowDoublePrefix || makeIds) return;
+  let first: string | undefined;
+  for (const { key } of rows) {
+    if (typeof key !== 'string' || !key.startsWith(prefix)) return;
+    first ??= key;
+  }
+  if (first === undefined) return;
+  throw refusal(
+    `The keys in the file already begin with ${quoted(prefix)}, so ${quoted(first)} would become ${quoted(prefix + first)}.`,
+    'Omit --prefix. If you want those keys, add --allow-double-prefix.',
+  );
 }
 
 /** Returns the size of a value as crdts/encoding/value.ts encodes it, or slightly more. Throws if it cannot be encoded. */

@@ -114,3 +114,17 @@ test('--only and a nested key need no schema', { timeout: LONG_MS }, async () =>
     { id: '9', name: '', age: 5 },
   ]);
 });
+
+test.each(['csv', 'jsonl'])(
+  'an export as %s gets its prefix a second time only on request',
+  async (format) => {
+    const { store, hearsay } = await node();
+    await store.register('jobs/a').set(1);
+    const { out } = await hearsay(['export', '--format', format]);
+    const load = (...flags: string[]) => hearsay(['import', '-', '--prefix', 'jobs/', ...flags], out);
+    const refused = { code: 1, err: expect.stringContaining('would become "jobs/jobs/a"') };
+    expect([await load('--dry-run'), await load(), store.has('jobs/jobs/a')]).toMatchObject([refused, refused, false]);
+    expect([(await load('--allow-double-prefix')).code, store.has('jobs/jobs/a')]).toEqual([0, true]);
+  },
+  LONG_MS,
+);
