@@ -142,16 +142,27 @@ function ownNetworkProblemOf({ peers }: Status, others: readonly Member[]): Foun
   );
 }
 
-function nobodyFound({ peers: { discovery, targets }, links }: Status, { quote }: Wording): Found {
-  if (links.length > 0 || targets.some(({ addresses }) => addresses.length > 0))
+const NO_MEMBER_RUNS =
+  'If the other members are off, start one. If this was the only one and its disk is empty, stop it and run "hearsay restore --lost-cluster" with its backups, or restart it with --alone to go on without them.';
+
+function nobodyFound({ peers: { discovery, targets }, links, role }: Status, { quote }: Wording): Found {
+  // Devices connect to a member that has started on an empty disk, but they never lead it to a cluster.
+  const leafLinks = links.filter((link) => link.role === 'leaf');
+  const mayBeMember = ({ node, addresses }: Target): boolean =>
+    addresses.length > 0 && !leafLinks.some((link) => link.node === node);
+  if (links.length > leafLinks.length || targets.some(mayBeMember))
     return warning('This node is still connecting to its cluster.', LOOK_AGAIN);
   const text = 'This node has not found a member of its cluster';
   const join = 'Restart this node with --join and the address of a member. "hearsay invite" on a member prints it.';
-  if (discovery === null) return bad(`${text}.`, join);
+  const first = role === 'member' ? `${NO_MEMBER_RUNS} ` : '';
+  if (discovery === null) return bad(`${text}.`, first + join);
   if (discovery.warning !== null) return bad(`${text}: LAN discovery fails (${quote(discovery.warning)}).`, join);
   const strangers = discovery.sightings.filter(({ isOurs }) => !isOurs).map(({ name }) => quote(name));
   if (strangers.length === 0)
-    return bad(`${text} on the LAN.`, `If a member runs with --lan, this network probably drops multicast. ${join}`);
+    return bad(
+      `${text} on the LAN.`,
+      `${first}If a member runs with --lan, this network probably drops multicast. ${join}`,
+    );
   return bad(
     `${text}, but has heard ${listText(strangers)} with a different cluster key.`,
     `To join those, restart this node with the command that "hearsay invite" prints there. Otherwise restart it with --join and the address of a member.`,

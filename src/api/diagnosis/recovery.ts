@@ -15,7 +15,7 @@ export function returnsText({ returnedCount, awaitedCount, users }: RecoveryStat
 
 export function turnedAwayAdvice(recovery: RecoveryStatus | null | undefined): string {
   const first = recovery?.isOpen ? '' : 'To take it back, run "hearsay recovery open". ';
-  return `${first}If a user has lost access since, grant it again in your app, but first check who had it, because a device can claim anything. To give the data up, run "hearsay recovery decline".`;
+  return `${first}Keys that devices may only read do not return, so enter those again. If a user has lost access since, grant it again in your app, but first check who had it, because a device can claim anything. To give the data up, run "hearsay recovery decline".`;
 }
 
 const userCountOf = (all: readonly { readonly user: string }[]): number => new Set(all.map(({ user }) => user)).size;

@@ -312,7 +312,7 @@ test('the operator sees who was turned away from which space, and other tokens d
   const env = { HEARSAY_TOKEN: await app.member.createToken({ name: 'operator', mode: 'admin' }) };
   const { out, err } = await run(['recovery', 'status', '--url', url], { env });
   expect(out).toMatch(/The devices of 1 user keep saved data.*\n\nUSER +SPACE +LISTED AT\nann +new +\d{4}-/);
-  expect(err).toMatch(/hearsay recovery open.*grant it again/s);
+  expect(err).toMatch(/hearsay recovery open.*may only read do not return.*grant it again/s);
   for (const command of ['doctor', 'status'])
     expect((await run([command, '--url', url], { env })).out).toMatch(/devices of 1 user keep.*recovery\s+open/s);
   const script = new Client(url, { token: await app.member.createToken({ name: 'script', mode: 'write' }) });
