@@ -55,8 +55,8 @@ export interface OpenReadOnlyOptions {
 
 /**
  * Opens a read-only snapshot of the data that is durable in `dir`. Throws `StorageMissing` if there is no store,
- * `FormatForeign`, `FormatTooNew`, `StorageTorn`, `StorageUnavailable`, `StorageFailed`. Releases all resources on
- * failure.
+ * `FormatForeign`, `FormatTooNew`, `StorageTorn`, `StorageUnavailable`, `StorageFailed`, and `FileUnreadable` if this
+ * account may not read it. Releases all resources on failure.
  */
 export async function openReadOnly({ dir }: OpenReadOnlyOptions): Promise<ReadOnlyStore> {
   refuseDestroyed(dir);

@@ -122,8 +122,17 @@ export function lmdbFailure(dir: string, cause: unknown, os: NodeJS.Platform = p
       'If it runs in a sandbox, run it outside: the prebuilt lmdb needs System V semaphores, which the App Sandbox forbids.';
     return new HearsayError('StorageFailed', text, { dir }, cause);
   }
-  if (codeOf(cause) === 'EACCES' || codeOf(cause) === constants.errno.EACCES) return notOurs(dir, cause);
+  if (isDenied(cause)) return notOurs(dir, cause);
   return storageFailed(dir, cause);
+}
+
+export const isDenied = (cause: unknown): boolean =>
+  codeOf(cause) === 'EACCES' || codeOf(cause) === constants.errno.EACCES;
+
+/** For a read-only open. A reader must not be advised to take the files away from the node. */
+export function notReadable(dir: string, cause: unknown): HearsayError {
+  const text = `This account may not read the store in ${dir}. Run this as the node's user or as root, or ask the running node with a token.`;
+  return new HearsayError('FileUnreadable', text, { dir }, cause);
 }
 
 function notOurs(dir: string, cause: unknown): HearsayError {

@@ -49,9 +49,9 @@ export interface LmdbOptions extends TreeOptions {
 
 /**
  * Opens the store in `options.dir`, creating it if necessary. Throws `StorageUnavailable` (no lmdb binary for this
- * platform), `DirectoryNotWritable`, `StorageLocked` (there is another writer), `StorageFull`, `StorageMissing`
- * (read-only mode), `FormatForeign`, `FormatTooNew`, `StorageTorn`, `PageDamaged` or `StorageFailed`. After an error,
- * no resources are held and a rejected file is unchanged.
+ * platform), `DirectoryNotWritable`, `StorageLocked` (there is another writer), `StorageFull`, `StorageMissing` and
+ * `FileUnreadable` (read-only mode), `FormatForeign`, `FormatTooNew`, `StorageTorn`, `PageDamaged` or `StorageFailed`.
+ * After an error, no resources are held and a rejected file is unchanged.
  */
 export async function openLmdb(options: LmdbOptions, machine: Partial<LmdbPlatform> = {}): Promise<Storage> {
   const platform: LmdbPlatform = { ...thisMachine, ...machine };

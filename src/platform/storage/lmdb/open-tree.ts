@@ -16,7 +16,7 @@ import { FORMAT_KEY } from '../integrity/lmdb-file.ts';
 import { isSound, isSoundWhileWritten } from '../integrity/soundness.ts';
 import { isPackedFormat } from '../packed/formats.ts';
 import { isFull } from '../disk-space.ts';
-import { corruptPageError, lmdbFailure, readerUnseen, storageFull } from '../storage-errors.ts';
+import { corruptPageError, isDenied, lmdbFailure, notReadable, readerUnseen, storageFull } from '../storage-errors.ts';
 import { LOG_NAMES, LogFilesOfDirectory } from '../wal/log-files.ts';
 import { DATA_FILE, LOCK_FILE, statOf } from './directory.ts';
 import { openEnvironment } from './environment.ts';
@@ -105,6 +105,7 @@ export async function openTree(
     ahead?.close();
     await root?.close();
     if (cause instanceof HearsayError) throw cause;
+    if (lock === undefined && isDenied(cause)) throw notReadable(dir, cause);
     throw isFull(cause) ? storageFull(dir, cause) : lmdbFailure(dir, cause, platform.os);
   }
 }

@@ -1,5 +1,5 @@
 /** The owner of a store's files, and what happens when they are removed. */
-import { chownSync, readdirSync, rmSync, statSync } from 'node:fs';
+import { chmodSync, chownSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { compact, open, openReadOnly } from '../../../../src/index.ts';
@@ -29,6 +29,19 @@ test.runIf(process.getuid?.() === 0)(
     await again.close();
   },
 );
+
+test.runIf(process.getuid?.() === 0)('a reader without permission is not told to change the owner', async () => {
+  const dir = temporaryDir();
+  await (await open({ dir })).close();
+  await (await openReadOnly({ dir })).close();
+  chmodSync(dir, 0o755);
+  process.seteuid?.(NOBODY);
+  try {
+    await expect(openReadOnly({ dir })).rejects.toThrow("Run this as the node's user");
+  } finally {
+    process.seteuid?.(0);
+  }
+});
 
 test.skipIf(process.platform === 'win32').each([1, 20])(
   'a store whose files were removed after %i writes acknowledges no more, and can still be read',
