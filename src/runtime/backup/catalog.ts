@@ -249,6 +249,10 @@ class Verifier {
   }
 }
 
+/** A server that has started on an empty disk takes the newest backups, and does not know the member that it was. */
+export const unknownToNewest = ([newest, ...older]: Catalog['chains']): Chain[] =>
+  older.filter((each) => each.hasData && !knows(newest, each) && !newest.header.clock.contains(each.header.clock));
+
 const knows = (a: Chain, b: Chain): boolean => a.members.some(({ node }) => node === b.header.node);
 
 const isOfMembersOrKeys = (record: SentRecord): boolean =>

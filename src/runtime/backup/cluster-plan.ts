@@ -8,7 +8,7 @@ import { HearsayError } from '../../../crdts/errors/error.ts';
 import { isCurrent, type MemberEntry, mergeEntries } from '../../core/cluster/membership.ts';
 import type { UnheardMember } from '../../core/replica/members/freshness.ts';
 import type { ClusterKey } from '../../platform/auth/key.ts';
-import type { Catalog, Chain, DamagedBackup } from './catalog.ts';
+import { type Catalog, type Chain, type DamagedBackup, unknownToNewest } from './catalog.ts';
 
 /** Plain JSON values. */
 export interface ClusterRestorePlan {
@@ -87,7 +87,8 @@ export function planOf(catalog: Catalog, key: ClusterKey | undefined, skipsKeyCh
 }
 
 /** An older backup may have more of a member than the newest has, above all the member's own. */
-function unheardOf([newest, ...older]: Catalog['chains']): UnheardMember[] {
+function unheardOf(chains: Catalog['chains']): UnheardMember[] {
+  const [newest, ...older] = chains;
   const bestOf = (member: UnheardMember): UnheardMember =>
     older.reduce((best, { header, members }) => {
       const listed = header.unheard?.find(({ node }) => node === member.node);
@@ -97,7 +98,13 @@ function unheardOf([newest, ...older]: Catalog['chains']): UnheardMember[] {
       const other = listed ?? { ...member, reason: 'absent', heardMs: isCovered ? header.createdMs : null };
       return (other.heardMs ?? 0) > (best.heardMs ?? 0) ? other : best;
     }, member);
-  return (newest.header.unheard ?? []).map(bestOf).sort((a, b) => (a.heardMs ?? 0) - (b.heardMs ?? 0));
+  // The newest backup cannot list the members that it has never known.
+  const unknown = unknownToNewest(chains).flatMap(({ header: { node, name, createdMs, unheard = [] } }) => [
+    ...unheard.filter((member) => !newest.members.some((known) => known.node === member.node)),
+    { node, name, reason: 'absent', heardMs: createdMs } as const,
+  ]);
+  const members = new Map([...unknown, ...(newest.header.unheard ?? [])].map((member) => [member.node, member]));
+  return [...members.values()].map(bestOf).sort((a, b) => (a.heardMs ?? 0) - (b.heardMs ?? 0));
 }
 
 function spacesOf(chains: readonly Chain[]): PlannedSpaces | undefined {

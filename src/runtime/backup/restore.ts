@@ -156,7 +156,8 @@ async function isCollection(files: readonly string[]): Promise<boolean> {
 }
 
 async function newestChainIn({ files, keepId, signal }: RestoreOptions): Promise<readonly string[]> {
-  const { chains, damaged } = await (await import('./catalog.ts')).catalogOf(files, { signal });
+  const { catalogOf, unknownToNewest } = await import('./catalog.ts');
+  const { chains, damaged } = await catalogOf(files, { signal });
   const chain = chains[0].files;
   if (keepId === true && chains.some(({ header }) => header.node !== chains[0].header.node))
     throw invalid('keepId', 'These are backups of several members. Pass only the files of the one whose id to keep.');
@@ -167,14 +168,7 @@ async function newestChainIn({ files, keepId, signal }: RestoreOptions): Promise
     const text = `${chain.at(-1)} is the newest backup, but ${other.files.at(-1)} lists its member as removed. Pass only the files of one of them.`;
     throw invalid('files', text);
   }
-  // A server that has started on an empty disk takes the newest backups, and does not know the member that it was.
-  const { members: known, header } = chains[0];
-  const lost = chains.find(
-    (each) =>
-      each.hasData &&
-      !known.some((member) => member.node === each.header.node) &&
-      !header.clock.contains(each.header.clock),
-  );
+  const [lost] = unknownToNewest(chains);
   if (lost !== undefined) {
     const text = `${chain.at(-1)} is the newest backup, but its member never had the data of ${lost.files.at(-1)}. Pass only the files of one of them, such as hearsay-${lost.header.node.slice(0, 8)}-*.`;
     throw invalid('files', text);
