@@ -13,16 +13,19 @@ import { statusFor } from './space-status.ts';
 
 /**
  * For `export` and `backup`, whose files a script takes for complete. If the node knows of writes that it lacks, the
- * command goes on, and then exits with an error. Otherwise like `checkFreshness`.
+ * command goes on, and then exits with an error. Otherwise like `checkFreshness`. Returns false if the node is not
+ * current, or does not tell.
  */
-export async function checkCompleteness(source: Source, options: SourceOptions): Promise<void> {
+export async function checkCompleteness(source: Source, options: SourceOptions): Promise<boolean> {
   const status = await checkFreshness(source, options);
-  if (status === undefined || !knowsOfMore(status)) return;
+  if (status === undefined) return false;
+  if (!knowsOfMore(status)) return lackOf(shownStatus(status)) === null;
   note(
     `The result is incomplete, because ${oneLine(status.name)} knows of writes that it has not received.`,
     'Repeat the command when "hearsay status" shows that it has caught up, or use another member.',
   );
   process.exitCode = EXIT.failed;
+  return false;
 }
 
 /** Whether a member has advertised writes that are overdue here. One that is only absent may have none. */

@@ -38,7 +38,7 @@ export async function exportCollection(name: string, prefix: string, options: Ex
   const format = options.format ?? FILE_FORMATS.find((each) => out?.toLowerCase().endsWith(`.${each}`)) ?? 'jsonl';
   const target = out === undefined ? out : await targetOf(out, 'use "hearsay export" without --out');
   await using source = await sourceOf(options);
-  await checkCompleteness(source, options);
+  const isCurrent = await checkCompleteness(source, options);
   const chunks = await source.data.bytes('GET', '/v1/export', { query: { collection: name } });
   const frame: Frame = { columns: [], counts: { end: 0, orphans: 0, hidden: 0 } };
   const text = fileText(chunks, format, frame, target === undefined);
@@ -47,7 +47,7 @@ export async function exportCollection(name: string, prefix: string, options: Ex
     await replaceFile(target, async (part) => {
       await pipeline(text, createWriteStream(part));
       const whyEmpty = frame.counts.end === 0 ? `The app shows no rows of ${quoted(name)}` : undefined;
-      return earlierExport(target, part, { whyEmpty, allowEmpty });
+      return earlierExport(target, part, { whyEmpty, allowEmpty, isCurrent });
     });
   report(frame);
   const { end: rows, orphans, hidden, trashed, invalid } = frame.counts;

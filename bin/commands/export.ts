@@ -11,7 +11,7 @@ import { count, quoted } from '../import/table.ts';
 import { isTerminal, note, printJson } from '../output/output.ts';
 import { isRecoded } from '../system/platform.ts';
 import { Progress } from '../output/progress.ts';
-import { earlierExport } from '../output/earlier-export.ts';
+import { earlierExport, type Exported } from '../output/earlier-export.ts';
 import { privateStdout, replaceFile, targetOf } from '../output/output-file.ts';
 import { noteLeafSpaces, sourceOf, type NodeOptions, warnOfEmptySpace } from '../access/source.ts';
 import { counted } from '../formats/spaces-text.ts';
@@ -38,11 +38,11 @@ export async function exportValues(
     throw usageFailure(`${out} needs --format.`, 'Add --format csv, or --format jsonl for all data as JSON Lines.');
   const target = out === undefined ? out : await targetOf(out, 'use "hearsay export" without --out');
   await using source = await sourceOf(options);
-  await checkCompleteness(source, options);
+  const isCurrent = await checkCompleteness(source, options);
   await noteLeafSpaces(source, options);
   await warnOfEmptySpace(source, options);
   const chunks = await source.data.export(prefix, { files: files !== false && format !== 'csv' });
-  if (format === 'csv') return await exportCsv(chunks, prefix, target, { out, json, allowEmpty });
+  if (format === 'csv') return await exportCsv(chunks, prefix, target, { out, json, allowEmpty, isCurrent });
   // Counts the lines after the header, including the end line. So it ends at 1 for an export without items.
   let lines = -1;
   let tail = '';
@@ -65,7 +65,11 @@ export async function exportValues(
   else
     await replaceFile(target, async (part) => {
       await pipeline(seen, createWriteStream(part));
-      return earlierExport(target, part, { whyEmpty: lines === 1 ? whyEmpty(prefix) : undefined, allowEmpty });
+      return earlierExport(target, part, {
+        whyEmpty: lines === 1 ? whyEmpty(prefix) : undefined,
+        allowEmpty,
+        isCurrent,
+      });
     });
   progress.end();
   const end = endOf(tail);
@@ -94,7 +98,8 @@ async function exportCsv(
     out,
     json,
     allowEmpty,
-  }: { readonly out: string | undefined; readonly json: boolean | undefined; readonly allowEmpty: boolean | undefined },
+    isCurrent,
+  }: { readonly out: string | undefined; readonly json: boolean | undefined } & Omit<Exported, 'whyEmpty'>,
 ): Promise<void> {
   const hint = 'Export fewer keys by passing a prefix, or use --format jsonl.';
   const sheet = new Sheet((message) => new Failure(EXIT.failed, 'OutputFailed', message, { hint }));
@@ -118,7 +123,11 @@ async function exportCsv(
   else
     await replaceFile(target, async (part) => {
       await writeFile(part, text);
-      return earlierExport(target, part, { whyEmpty: itemCount === 0 ? whyEmpty(prefix) : undefined, allowEmpty });
+      return earlierExport(target, part, {
+        whyEmpty: itemCount === 0 ? whyEmpty(prefix) : undefined,
+        allowEmpty,
+        isCurrent,
+      });
     });
   if (sheet.leftOutCount > 0)
     note(

@@ -4,7 +4,7 @@ import { chmodSync, closeSync, openSync, readdirSync, readFileSync, statSync, wr
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { Client } from '../../../../src/api/client/index.ts';
-import { compact, generateKey, restore, type Store } from '../../../../src/index.ts';
+import { compact, generateKey, planClusterRestore, restore, type Store } from '../../../../src/index.ts';
 import { openLeaf } from '../../../support/features/files.ts';
 import { openCluster, openMember } from '../../../support/features/spaces.ts';
 import { startProxy } from '../../../support/network/proxy.ts';
@@ -61,6 +61,23 @@ test('a node that has lost its history keeps the files that it replaces, and a r
   }
 });
 
+test('a member that is not current keeps an export of which it lacks one key', async () => {
+  const [cwd, dir] = [temporaryDir(), temporaryDir()];
+  const nightly = ['export --out j', 'export --format csv --out c'];
+  const ann = await openMember();
+  const bob = await openMember({ dir }, [ann]);
+  await bob.ready();
+  await script(ann, cwd, 'set a 1 --w 2', 'set b 1 --w 2', 'set d 1 --w 2');
+  await bob.close();
+  await script(ann, cwd, 'set c 1', ...nightly);
+  await ann.close();
+  const stale = await openMember({ dir });
+  const { code, err } = await script(stale, cwd, ...nightly, 'set aa 1', ...nightly);
+  expect([code, err.match(/lacks some keys/g)?.length], err).toEqual([0, 2]);
+  expect(readdirSync(cwd).sort()).toEqual(['c', 'c.earlier', 'j', 'j.earlier']);
+  expect(readFileSync(join(cwd, 'j.earlier'), 'utf8')).toContain('"key":"c"');
+});
+
 test('a backup keeps a file with a space that it lacks, or with the base of its increments', async () => {
   const cwd = temporaryDir();
   const [store] = (await openCluster(1, { copies: 1 })) as [Store];
@@ -89,6 +106,10 @@ test('a restore does not prefer the backups of a server that has started empty',
     await store.close();
   }
   await expect(restore({ dir, files: [options.backups.dir] })).rejects.toThrow('never had the data of');
+  // The restore of a lost cluster merges both, and its data is as old as the good one.
+  const { chains, asOfMs, unheard } = await planClusterRestore({ dir, from: [options.backups.dir], key: options.key });
+  expect(unheard).toContainEqual(expect.objectContaining({ node: chains[1]?.node, heardMs: chains[1]?.createdMs }));
+  expect(asOfMs).toBeLessThanOrEqual(chains[1]?.createdMs as number);
 });
 
 test('a member that knows of writes that it lacks writes its files, and exits with an error', async () => {
