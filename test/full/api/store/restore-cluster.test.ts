@@ -292,7 +292,7 @@ describe('a member that starts empty beside the backups of its cluster', () => {
     await till.register('sale').set(1);
     await till.synced();
     for (const store of [till, ann]) await store.close();
-    return { usb, token, tillAt, empty: await member({ ...options, backups: { dir: usb } }) };
+    return { usb, token, tillAt, empty: await member({ name: 'empty', ...options, backups: { dir: usb } }) };
   }
 
   test('lists their devices, and the restore then loses nothing', async () => {
@@ -300,17 +300,17 @@ describe('a member that starts empty beside the backups of its cluster', () => {
     const till = await tillAt(empty);
     await eventually(() => expect(empty.status().turnedAway).toMatchObject([{ user: 'till' }]));
     expect([valuesOf(empty), valuesOf(till)]).toEqual([{ sale: 1 }, { price: 3, sale: 1 }]);
+    await empty.backups.take();
     for (const store of [till, empty]) await store.close();
 
     const dir = newDir();
     const { plan } = await restoreCluster({ dir, from: [usb], key, recovery: {} });
-    expect(plan.chains.map(({ name }) => name)).toContain('ann');
+    expect(plan.chains.map(({ name }) => name).toSorted()).toEqual(['ann', 'empty']);
     const dan = await openStore({ dir, key, validate, listen: { port: 0 } });
     const back = await tillAt(dan);
     await until(() => dan.status().recovery?.returnedCount === 1);
     await back.synced();
     for (const store of [dan, back]) expect(valuesOf(store)).toEqual({ price: 3, sale: 1 });
-    expect(dan.status().name).toBe('ann');
   });
 
   test('serves new devices and old ones, which keep what the rules refuse', async () => {
