@@ -4,7 +4,7 @@ import type { OrderedStore } from '../../../crdts/ordered/store.ts';
 import { checkSpaceName } from '../../core/cluster/space-name.ts';
 import type { Replica } from '../../core/replica/replica.ts';
 import { spaceDirectory } from '../../platform/storage/lmdb/space-directories.ts';
-import { listedIn } from '../../runtime/leaves/space-list.ts';
+import { listedIn, uncheckedIn } from '../../runtime/leaves/space-list.ts';
 import { UnsentWrites } from '../../runtime/leaves/unsent-writes.ts';
 import type { DeviceStatus } from '../types/device.ts';
 import { type Entry, entryOf } from './device/entries.ts';
@@ -31,7 +31,10 @@ export class ReadOnlyDevice<Store extends { close(): Promise<void> }> {
   /** The spaces that a running leaf has loaded, or that a crash has left open, are `uncounted`. */
   status({ engine, identity, removals }: Replica): DeviceStatus {
     const unsent = new UnsentWrites(engine, (actor) => identity.isOwn(actor)).count + removals.notes.size;
-    const tallies = Array.from(this.#entries.values(), ({ tally }) => tally);
+    const unchecked = new Set(uncheckedIn(engine.store));
+    const tallies = Array.from(this.#entries, ([name, { tally }]) =>
+      tally?.unsent === 0 && unchecked.has(name) ? { ...tally, unsent: 1 } : tally,
+    );
     return deviceStatusOf([{ unsent, ...listedAsUnsavedIn(engine.store, 'held') }, ...tallies], tallies.length);
   }
 

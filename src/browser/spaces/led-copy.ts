@@ -96,6 +96,11 @@ export class LedCopy implements Loaded {
     return this.#copy.isUsable && this.#copy.api.status().catchUp?.state === 'caught up';
   }
 
+  /** A tab that has used `open({ space })` does not report it. That tab keeps the space linked. */
+  get isCompared(): boolean {
+    return this.#copy.tabs.store === null ? this.isCaughtUp : this.#copy.connected?.isCompared === true;
+  }
+
   storeChanged(): void {
     this.#copy.connected?.storeChanged();
   }

@@ -16,6 +16,7 @@ import { parseToken } from '../../../src/platform/auth/token.ts';
 import { Database } from '../../../src/platform/storage/indexeddb/indexeddb-frames.ts';
 import { eventually } from '../../support/eventually.ts';
 import { openProxied } from '../../support/features/files.ts';
+import { openMember } from '../../support/features/spaces.ts';
 import { fakeLocalStorage } from '../../support/browser/local-storage.ts';
 import { FakeLocks } from '../../support/browser/locks.ts';
 import { afterEachTidy, later, until } from '../../support/stores.ts';
@@ -403,4 +404,27 @@ describe.each(['leader', 'follower'])('in a %s that was opened with `space`', (r
     await until(() => home.status().device?.unsent === 1);
     expect(await home.device.list()).toMatchObject([{ unsent: 1 }]);
   });
+});
+
+test('[history-kept] a closed space is unsaved after the server has started on an empty disk, also after a reload', async () => {
+  const { member, proxy, newTab } = await setUp();
+  const first = await newTab();
+  {
+    await using team = await first.space('team');
+    await team.register('task').set(1);
+    await Promise.all([first.synced(), first.device.saved()]);
+  }
+  await member.close();
+  const empty = await openMember({ key, addresses: [proxy.url] });
+  proxy.targetPort = empty.port as number;
+  await until(() => first.status().device?.isSaved === false);
+  await first.close();
+  const tabs = [await newTab(), await newTab()] as const;
+  await expect(tabs[1].destroy()).rejects.toMatchObject({ code: 'WritesUnsent' });
+  for (const tab of tabs) await tab.close();
+  await empty.spaces.enable({ copies: 1 });
+  const last = await newTab();
+  await last.device.saved();
+  expect([...(await empty.space('team')).keys()]).toEqual(['task']);
+  await last.destroy();
 });

@@ -10,6 +10,7 @@
 import { HearsayError, hasCode } from '../../../../crdts/errors/error.ts';
 import { type Grant, writeRightsOf } from '../../../core/cluster/grants.ts';
 import { spaceDeleted } from '../../../core/cluster/space-name.ts';
+import { lastCopyCountIn } from '../../../core/replica/recovery/kept-data.ts';
 import type { Storage } from '../../../platform/storage/contract.ts';
 import type { SignIn } from '../../../runtime/leaves/sign-in.ts';
 import type { Network, NetworkOptions } from '../../../runtime/mesh/network.ts';
@@ -248,6 +249,14 @@ export class ConnectedSpace implements Loaded, SharedCopy {
 
   get isCaughtUp(): boolean {
     return this.space.replica.caughtUpMs !== null;
+  }
+
+  get isCompared(): boolean {
+    const { returns, engine } = this.space.replica;
+    const links = this.space.isOver ? [] : (returns?.readyLinks ?? []);
+    return links.some(
+      ({ keeps, isReturning }) => !isReturning && (keeps === null || lastCopyCountIn(engine.store) > 0),
+    );
   }
 
   storeChanged(): void {

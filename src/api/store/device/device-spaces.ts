@@ -25,6 +25,7 @@ import { failureStatusOf, type LocalSpace } from '../space/local-space.ts';
 import { Background } from './background.ts';
 import { entryOf } from './entries.ts';
 import { type LossWatch, watchLosses } from './loss-watch.ts';
+import { LostHistory } from './lost-history.ts';
 import type { Loaded, SpaceStorage } from './space-storage.ts';
 import type { Versions } from '../../../core/protocol/space-changes.ts';
 import { KeptSpaces } from './kept-spaces.ts';
@@ -53,6 +54,7 @@ export class DeviceSpaces<Space extends Loaded> extends Opaque implements Device
   /** The shares that `destroy` or `drop` has given away, by space. They are fetched back if that call fails. */
   readonly #returned = new Map<string, readonly Need[]>();
   readonly #kept: KeptSpaces;
+  readonly #history: LostHistory;
   #losses: LossWatch | undefined;
   /** The recovery window as of the last review. */
   #window: string | null = null;
@@ -68,12 +70,23 @@ export class DeviceSpaces<Space extends Loaded> extends Opaque implements Device
     this.#signIn = signIn;
     this.#tallier = new Tallier(home);
     this.#kept = new KeptSpaces(home, (versions) => this.#versionsReported(versions));
-    this.#parts = { home, spaceStorage, rightsIn: (name) => this.#rightsIn(name), changed: () => this.#changed() };
-    for (const [name, bytes] of listedIn(home.storage))
-      this.#byName.set(name, new ManagedSpace(this.#parts, name, entryOf(bytes)));
+    const listed = new Map(listedIn(home.storage));
+    const history = (this.#history = new LostHistory(home, [...listed.keys()]));
+    this.#parts = {
+      home,
+      spaceStorage,
+      history,
+      rightsIn: (name) => this.#rightsIn(name),
+      changed: () => this.#changed(),
+    };
+    for (const [name, bytes] of listed) this.#byName.set(name, new ManagedSpace(this.#parts, name, entryOf(bytes)));
     home.attach({
       status: () => ({ device: this.status() }),
       moved: (isWatched) => this.#moved(isWatched),
+      membersChanged: () => {
+        history.membersChanged();
+        if (this.#byName.size > 0) this.#changed();
+      },
       returnShares: () => {
         const returns = Array.from(this.loaded()).flatMap(({ stocks }) => stocks?.returnAll() ?? []);
         return returns.length > 0 ? Promise.all(returns) : undefined;
@@ -184,11 +197,11 @@ export class DeviceSpaces<Space extends Loaded> extends Opaque implements Device
     this.#changed();
   }
 
-  /** Connects those of the spaces that are on the device, because a member says that they are lost, deleted or partly readable. */
+  /** Connects those of the spaces that are on the device, because they may be lost, deleted, partly readable or unchecked. */
   suspect(names: Iterable<string>): void {
     for (const name of names) {
       const managed = this.#byName.get(name);
-      if (managed?.isPresent === true) managed.mustSync = true;
+      if (managed?.isPresent === true) managed.suspect();
     }
     this.#changed();
   }
@@ -220,6 +233,10 @@ export class DeviceSpaces<Space extends Loaded> extends Opaque implements Device
 
   #moved(isWatched: boolean): boolean {
     this.#tallier.moved();
+    if (this.#byName.size > 0 && this.#home.node.state === 'open') {
+      const names = this.#history.review(() => this.heldNames());
+      if (names.length > 0) this.suspect(names);
+    }
     const window = this.#home.replica.returns?.openWindow ?? null;
     this.#isReviewDue ||= window !== this.#window;
     this.#window = window;

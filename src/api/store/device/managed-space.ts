@@ -13,6 +13,7 @@ import type { LostSpace, Tally } from '../../types/device.ts';
 import type { LocalSpace } from '../space/local-space.ts';
 import type { Loaded, SpaceStorage } from './space-storage.ts';
 import { type Entry, saveEntry } from './entries.ts';
+import type { LostHistory } from './lost-history.ts';
 import { NOTHING, totalOf } from './tally.ts';
 
 /** How long the background leaves a space alone after it has failed. */
@@ -24,6 +25,7 @@ export interface ManagedSpaceParts<Space extends Loaded> {
   readonly spaceStorage: SpaceStorage<Space>;
   /** Returns `Entry.rights` for the current token. Undefined while no token is known. */
   readonly rightsIn: (name: string) => string | undefined;
+  readonly history: Pick<LostHistory, 'isUnchecked' | 'checked'>;
   readonly changed: () => void;
 }
 
@@ -78,9 +80,10 @@ export class ManagedSpace<Space extends Loaded> {
     this.rightsChanged();
   }
 
-  /** Undefined if it is unknown. */
+  /** Undefined if it is unknown. An unchecked space has at least one unsent write (lost-history.ts). */
   get tally(): Tally | undefined {
-    return this.loaded === undefined ? this.#tally : this.loaded.tally();
+    const tally = this.loaded === undefined ? this.#tally : this.loaded.tally();
+    return tally?.unsent === 0 && this.#parts.history.isUnchecked(this.name) ? { ...tally, unsent: 1 } : tally;
   }
 
   /** The tally to show. If it is unknown, the space may hold anything, so it has at least one unsent write, as for `drop`. */
@@ -156,6 +159,13 @@ export class ManagedSpace<Space extends Loaded> {
       this.#tally === undefined || this.isErasing || (rights !== undefined && rights !== this.#entry.rights);
   }
 
+  /** Call if a member may know more about the space. */
+  suspect(): void {
+    this.mustSync = true;
+    // A space that is linked already may have no further event.
+    if (this.loaded !== undefined && this.#parts.history.isUnchecked(this.name)) this.#observe();
+  }
+
   /** Call if the space's storage was written without an update of the list. Its tally must then be counted again. */
   doubt(): void {
     this.isPresent = true;
@@ -210,7 +220,7 @@ export class ManagedSpace<Space extends Loaded> {
   }
 
   #observe(): void {
-    const { home, changed } = this.#parts;
+    const { home, history, changed } = this.#parts;
     const before = this.#state;
     const tally = this.loaded?.tally();
     this.#lastTally = tally ?? this.#lastTally;
@@ -220,7 +230,9 @@ export class ManagedSpace<Space extends Loaded> {
     if (this.loaded?.isCaughtUp === true) this.#version = this.#fetchedVersion ?? this.#version;
     // A link that has ended says nothing about the rights since.
     const hasMet = this.loaded?.isReady === true && this.loaded.isConnected;
-    if (hasMet || (state !== undefined && state !== 'held')) this.mustSync = false;
+    const isGone = state !== undefined && state !== 'held';
+    if (hasMet || isGone) this.mustSync = false;
+    if (history.isUnchecked(this.name) && (isGone || this.loaded?.isCompared === true)) history.checked(this.name);
     if (before !== undefined && state !== before && state !== 'held') {
       const lost: LostSpace = { name: this.name, reason: state === 'lost' ? 'NotPermitted' : 'SpaceDeleted' };
       queueMicrotask(() => home.emitter.emitSafely('spaceLost', lost));
@@ -276,6 +288,7 @@ export class ManagedSpace<Space extends Loaded> {
     this.isPresent = this.isDue = this.mustSync = false;
     this.error = this.#state = this.#returned = this.#version = this.reportedVersion = undefined;
     this.#tally = this.#lastTally = NOTHING;
+    this.#parts.history.checked(this.name);
     await this.#save(undefined);
   }
 

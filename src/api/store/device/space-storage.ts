@@ -17,6 +17,8 @@ export interface Loaded {
   readonly isReady: boolean;
   /** True while it is linked to a member, and has all that the member had then. */
   readonly isCaughtUp: boolean;
+  /** True while it is linked to a member that has all its saved data, or its tally counts what that member lacks. */
+  readonly isCompared: boolean;
   /** What it has returned to a recovery window. Undefined while another tab has the space open. */
   readonly returns?: Pick<Returns, 'lastWindow' | 'recordCount'> | undefined;
   /** Why it has failed, if it has. */

@@ -105,6 +105,11 @@ export class Returns implements Returning {
     return null;
   }
 
+  /** The links to members with which the leaf has compared clocks. */
+  get readyLinks(): Link[] {
+    return [...this.#core.memberLinks].filter(({ isReady }) => isReady);
+  }
+
   /** Whether the leaf can tell its confirmed state. Otherwise members treat it like a leaf of an earlier release. */
   get isAble(): boolean {
     return this.#parts.history.confirmed.isExact;

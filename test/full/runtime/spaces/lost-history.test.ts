@@ -66,6 +66,10 @@ async function startApp(rightsInBackup: Record<string, Authorization> = {}) {
       app.rights = { ...rightsInBackup };
       app.member = await openMember({ ...options, limits, dir: restored });
     },
+    async startEmpty(more: OpenOptions) {
+      await app.member.close();
+      app.member = await openMember({ ...options, limits, ...more });
+    },
     addMember: (): Promise<Store> => openMember({ key, authorize: options.authorize, limits }, [app.member]),
   };
   await app.member.spaces.enable({ copies: 1 });
@@ -277,6 +281,90 @@ test('a device with the last copy of a key that it may only read is not destroye
   await ann.device.saved();
   await ann.destroy();
 });
+
+test.each([1, 2])(
+  '[history-kept] a closed space resends its saved work after restore %i from one backup',
+  async (count) => {
+    const app = await startApp({ 'ann old': 'write' });
+    await app.write('ann', 'old', ['task']);
+    await using ann = await app.device('ann');
+    for (let i = 0; i < count; i++) {
+      await app.restore();
+      await eventually(async () => expect(keysOf(await app.member.space('old'))).toEqual(['a', 'task']));
+      await ann.device.saved();
+    }
+    await ann.destroy();
+  },
+);
+
+test('[history-kept] a closed space with the last copy of a key that it may only read is not destroyed', async () => {
+  const app = await startApp({ 'ann old': 'read' });
+  await (await app.member.space('old')).register('price').set(4);
+  await app.write('ann', 'old', []);
+  await app.restore();
+  const ann = await app.device('ann');
+  await ann.synced();
+  expect(ann.status().device?.isSaved).toBe(false);
+  await eventually(() => expect(pairsOf(app.member)).toEqual(['ann old']));
+  expect(await ann.destroy().catch(codeOf)).toBe('WritesUnsent');
+  await app.member.recovery.decline();
+  await ann.device.saved();
+  await ann.destroy();
+});
+
+test.each([
+  [true, 'enables spaces'],
+  [false, 'declines'],
+])('[history-kept] a space is unsaved on an empty disk (alone: %s) until the operator %s', async (alone, decision) => {
+  const app = await startApp({ 'ann old': 'write' });
+  await app.write('ann', 'old', ['task']);
+  await app.startEmpty({ alone });
+  {
+    await using ann = await app.device('ann');
+    await using space = await ann.space('old');
+    await until(() => ann.status().device?.isSaved === false);
+    await ann.synced();
+    expect([keysOf(space), ann.status().device?.unsent]).toEqual([['a', 'task'], 1]);
+  }
+  {
+    await using offline = await app.device('ann', { join: [] });
+    expect(await offline.device.drop('old').catch(codeOf)).toBe('WritesUnsent');
+    expect(await offline.destroy().catch(codeOf)).toBe('WritesUnsent');
+  }
+  if (decision === 'declines') await app.member.recovery.decline();
+  else await app.member.spaces.enable({ copies: 1 });
+  const ann = await app.device('ann');
+  await ann.device.saved();
+  if (decision !== 'declines') expect(keysOf(await app.member.space('old'))).toContain('task');
+  await ann.destroy();
+});
+
+test.each(['new', 'behind'])(
+  'a member that is %s and cut off does not keep a device from signing out',
+  async (state) => {
+    const app = await startApp({ 'ann old': 'write' });
+    const dir = temporaryDir();
+    const options = { key, dir, limits: { slotCount: 1024 } };
+    if (state === 'behind') {
+      await using early = await openMember(options, [app.member]);
+      await allSettled([app.member, early]);
+    }
+    const late = await app.addMember();
+    await late.ready();
+    {
+      await using ann = await app.device('ann');
+      await ann.space('old');
+      await ann.synced();
+    }
+    await Promise.all([app.member.close(), late.close()]);
+    const other = await openMember({ ...options, alone: false });
+    const ann = await app.device('ann', { join: [String(other.address)] });
+    await ann.synced();
+    await until(() => ann.status().catchUp?.state === 'caught up' || state === 'new');
+    expect(ann.status().device?.isSaved).toBe(true);
+    await ann.destroy();
+  },
+);
 
 test('a member that does not hold the space asks a holder, and every member lists the device', async () => {
   const names = Array.from({ length: 6 }, (_, i) => `team:${i}`);

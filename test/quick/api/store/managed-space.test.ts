@@ -12,7 +12,11 @@ test.each(['held', 'lost'])('a %s space that is written while it closes is kept,
     load: async () => ({ tally: () => tally, close: async () => tally, discard: done }),
     erase: done,
   };
-  const managed = new ManagedSpace<Loaded>({ home, spaceStorage, rightsIn() {}, changed() {} } as never, 'team');
+  const history = { isUnchecked: () => false, checked() {} };
+  const managed = new ManagedSpace<Loaded>(
+    { home, spaceStorage, history, rightsIn() {}, changed() {} } as never,
+    'team',
+  );
   await managed.load();
   const closing = managed.unload();
   managed.doubt();
