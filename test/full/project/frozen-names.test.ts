@@ -20,7 +20,7 @@ type EntryPoints = typeof Accounts & typeof Collections & typeof Files & typeof 
 const LISTED_FROM = '0.5.0';
 const NEWER = ['features.files.outbox', 'notes.unsentDots', 'unwritten.keys']
   .map((way) => `store.host.context.${way}`)
-  .concat('BatchRule.allowsCall');
+  .concat('BatchRule.allowsCall', 'store.host.checkReadable');
 const OLDER_NAMES = Object.entries(FROZEN_NAMES).map(
   ([way, names]) => [way, names.filter((name) => !NEWER.includes(`${way}.${name}`))] as const,
 );

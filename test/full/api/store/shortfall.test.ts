@@ -196,9 +196,7 @@ test('over HTTP, only an admin allows a shortfall, and a reader sees only the or
   ];
   await ask([''], 'batch', { operations });
   expect(await ask([''], 'stocks/teapot')).toMatchObject({ shortfall: { takes: [{ keys: ['order:1'] }] } });
-  expect(await ask(['teapot'], 'stocks?prefix=teapot')).toMatchObject({
-    items: [{ shortfall: { takes: [{ keys: [] }] } }],
-  });
+  expect(await ask(['teapot'], 'stocks/teapot')).toMatchObject({ shortfall: { takes: [{ keys: [] }] } });
 });
 
 test('an export and a move into a space keep the permission', async () => {
