@@ -4,7 +4,6 @@ import { realpath } from 'node:fs/promises';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { backupSince } from '../../src/index.ts';
-import { isEmptyBackup, lacksDataOf } from '../../src/runtime/backup/coverage.ts';
 import type { Client } from '../../src/api/client/index.ts';
 import { tableText } from '../formats/agreement-text.ts';
 import { jsonText } from '../output/controls.ts';
@@ -68,6 +67,8 @@ export async function backup(
 
 /** A file that cannot be read as a backup is kept too, because nothing shows that it can go. */
 async function earlierBackup(file: string, part: string, allowEmpty = false): Promise<Earlier | undefined> {
+  // With a static import, every command would load this (bundling/).
+  const { isEmptyBackup, lacksDataOf } = await import('../../src/runtime/backup/coverage.ts');
   const covers = async (later: string, earlier: string): Promise<boolean> =>
     !(await lacksDataOf(later, earlier).catch(() => true));
   if ((await sizeOf(file)) === 0 || (await covers(part, file))) return undefined;

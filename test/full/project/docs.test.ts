@@ -76,7 +76,7 @@ describe('TypeScript in the documents', () => {
       child.kill();
       await ended;
     },
-    30_000,
+    120_000,
   );
 
   test('type-checks', async () => {

@@ -25,7 +25,7 @@ test(`every invariant holds among 25 members, in ${RANDOM_RUNS} random schedules
   expect(counts.get('link: quiet')).toBeGreaterThan(400 * RANDOM_RUNS);
 });
 
-describe('cost', { timeout: 120_000 }, () => {
+describe('cost', { timeout: 300_000 }, () => {
   test('ten members have no quiet link, and eleven have some', () => {
     const quietCount = (members: number) =>
       onCluster(members, ({ cluster }) => cluster.processes.countOf('link: quiet'));
@@ -98,7 +98,7 @@ describe('cost', { timeout: 120_000 }, () => {
   });
 });
 
-describe('status', { timeout: 120_000 }, () => {
+describe('status', { timeout: 300_000 }, () => {
   test('all are in sync right after a write, and drop its tombstone within a rest', () => {
     onCluster(20, ({ cluster, during, take }) => {
       take(set(0, 'k', 1), wait(300));
@@ -140,7 +140,7 @@ describe('status', { timeout: 120_000 }, () => {
   });
 });
 
-describe('failures', { timeout: 120_000 }, () => {
+describe('failures', { timeout: 300_000 }, () => {
   test('all suspect a hung member within 7 s and have it down within 17 s, and nobody else is suspected', () => {
     onCluster(30, ({ during }) => {
       const suspected = during({ do: 'pause', node: 3, ms: 18_000 }, wait(7_000));

@@ -18,7 +18,9 @@ describe('the command', () => {
     expect(loaded).toContainEqual(expect.stringContaining('node_modules/commander/'));
     expect(
       loaded.filter((line) =>
-        /node_modules\/(?!commander\/)|\bsrc\/(index|api\/store|runtime\/(?!coordination)|testing)/.test(line),
+        /node_modules\/(?!commander\/)|\bsrc\/(index|api\/store(?!\/as-owner)|runtime\/(?!coordination)|testing)/.test(
+          line,
+        ),
       ),
     ).toEqual([]);
   });

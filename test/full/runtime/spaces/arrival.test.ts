@@ -93,7 +93,8 @@ test('a space is not current just because the default space is', async () => {
 
   await b.close();
   await until(() => a.status().freshness?.isRestSwitchedOff === true && a.status().freshness?.state === 'current');
-  expect(space.status().freshness).toMatchObject({ state: 'stale', unheard: [{ name: 'm1', reason: 'absent' }] });
+  await until(() => space.status().freshness?.state === 'stale');
+  expect(space.status().freshness?.unheard).toMatchObject([{ name: 'm1', reason: 'absent' }]);
   expect(await list()).toMatchObject({ code: 1, err: expect.stringContaining('m0 may lack writes of the member m1') });
   // The holder that is left goes on working.
   expect(await read(a)).toBe('paid');
