@@ -101,6 +101,8 @@ describe.each([
 
     // Older releases have only this decoder.
     expect(() => decodePosition(Buffer.from(after.end, 'base64url'))).not.toThrow();
+    // Until a member is known to have the key, the leaf keeps a hidden copy.
+    await narrow.synced();
     proxy.cut();
     const again = await reopen(NARROW);
     const unaffected = [again.watch('', { since: after.end }), again.watch('ann/', { since: before.end })];
