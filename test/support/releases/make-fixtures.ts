@@ -260,6 +260,10 @@ function someMessages(): { name: string; number: number; message: Message }[] {
     ['holds', { type: 'holds', shard, dots, node: bytes(16) }],
     ['postponed', { type: 'postponed', shard, dots, members: bytes(32) }],
     ['declined', { type: 'declined', shard, dots }],
+    ['keeping', { type: 'keeping', shard, dots, isHidden: true }],
+    ['held', { type: 'held', shard, dots }],
+    ['given-up', { type: 'given-up', shard, window: bytes(8) }],
+    ['rights-notes', { type: 'rights-notes', shard, notes: bytes(40) }],
     ['recovery', { type: 'recovery', shard, window: bytes(8) }],
     ['returned', { type: 'returned', shard, window: bytes(8), recordCount: 12, isDone: true }],
     [

@@ -650,6 +650,7 @@ describe('the routes', () => {
     'POST /v1/reauthorize': (c) => c.spaces.reauthorize({ user: 'ann', space: 'a/b', timeoutMs: 1_000 }),
     'GET /v1/spaces/{name}/rights': (c) => c.spaces.rights('a/b'),
     'GET /v1/spaces/{name}/usage': (c) => c.spaces.usage('a/b $& 100% é'),
+    'GET /v1/spaces/{name}/freshness': (c) => c.request('GET', '/v1/spaces/a%2Fb%20%24%26%20100%25%20%C3%A9/freshness'),
     'GET /v1/placement': (c) => c.spaces.placement(),
     'PUT /v1/placement': (c) => c.spaces.setCopies(3),
     'GET /v1/files': (c) => all(c.files.list('a')),
@@ -676,6 +677,8 @@ describe('the routes', () => {
     'GET /v1/recovery': (c) => c.recovery.status(),
     'PUT /v1/recovery': (c) => c.recovery.open({ durationMs: 1_000, users: ['ann'] }),
     'DELETE /v1/recovery': (c) => c.recovery.close(),
+    'POST /v1/recovery/decline': (c) => c.recovery.decline(),
+    'POST /v1/recovery/resume': (c) => c.recovery.resume('ann'),
     'POST /v1/import': (c) => c.import([{ key: 'a', type: 'register', value: new Date(0) }]),
   };
 
@@ -700,7 +703,7 @@ describe('the routes', () => {
       asked.push(each);
       return new Response('{"items": [],"fields":[], "values": [], "left": [], "next": null}');
     };
-    await call(new Client('http://nas.lan', { fetch }));
+    await call(new Client('https://nas.lan', { fetch }));
     const [url = '', init] = asked[0] ?? [];
     expect(init?.method).toBe(method);
     const target = parseTarget(namesIntoPath(new URL(url).pathname + new URL(url).search));
