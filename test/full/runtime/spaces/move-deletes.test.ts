@@ -1,6 +1,7 @@
 /** A delete that reaches the default space after its key has moved takes effect in the space, with the next move. */
 import { expect, test, vi } from 'vitest';
 import { endOfPrefix, keysPrefix } from '../../../../crdts/encoding/path.ts';
+import { hostOf } from '../../../../crdts/handles/host-owner.ts';
 import { Client, type MoveOptions } from '../../../../src/api/client/index.ts';
 import { transferOf } from '../../../../src/api/http/data/transfer.ts';
 import { collection, defineCollection, rowRules } from '../../../../src/app/collections/index.ts';
@@ -115,6 +116,9 @@ test('a delete that was undone is not carried', async () => {
   await leaf.batch(() => [leaf.delete('t/title'), leaf.delete('t/visits')]);
   await move(store);
   await arrive(leaf, store);
+  // While the leaf still has the move's reset of the counter, that overrides the undo, like any other writer's.
+  const { engine } = hostOf(leaf).context!.observed!;
+  await until(() => [...engine.records(keysPrefix('t/visits'), endOfPrefix(keysPrefix('t/visits')))].length === 0);
   await history.undo();
   await leaf.synced();
   expect(await move(store)).toMatchObject({ leftCount: 0 });
