@@ -14,8 +14,6 @@
  * An old store has 100,000 actors, of which a few still write. So the copies of a large clock share an immutable *base*,
  * and each stores only the actors that it has changed. Copying and comparing such clocks costs only those actors.
  *
- * Bundles of earlier releases call several of the methods by name. src/api/store/frozen-names.ts lists them.
- *
  * Source: Gonçalves et al., *Concise server-wide causality management* (2015), §4; intervals as in Malkhi, Terry
  * (2005).
  */
@@ -292,7 +290,7 @@ export class Clock implements DotSet {
 
   /**
    * Returns the range from the actor's first dot up to the first gap longer than `gapMax`, or null if the actor has no
-   * dots. The name is frozen, because `Engine.walk` calls it on the clocks of released bundles (frozen-names.ts).
+   * dots.
    */
   firstRun(actor: Actor, gapMax: number): { from: number; to: number } | null {
     const intervals = this.boundsOf(actor);

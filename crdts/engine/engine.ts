@@ -20,8 +20,6 @@
  * records of a message share because it has many intervals (wide-context.ts). A *row* is a record as it is stored,
  * except in `wholeRows`, `RowEdits`, `newRowAt` and `addRow`, where it is the fields of one map
  * (crdts/rows/row-edits.ts).
- *
- * Bundles of earlier releases use several members of `Engine` by name. src/api/store/frozen-names.ts lists them.
  */
 import { assert } from '../errors/assert.ts';
 import { Writer } from '../encoding/bytes.ts';

@@ -1,9 +1,6 @@
 /**
  * `Host` is the interface that handles use to read records and apply edits. This file also holds the helpers that all
  * handles share: testing whether a record is present, and removing it, each by the rule of its type.
- *
- * Bundles of earlier releases use the members of a store's `Host` and `StockManager`, so those cannot be renamed
- * (src/api/store/frozen-names.ts).
  */
 import { readStored } from '../errors/corruption.ts';
 import { isDeadlinePath, outlivesRemovalOf } from '../deadlines/deadline-path.ts';

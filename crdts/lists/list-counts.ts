@@ -16,9 +16,6 @@
  * only with the square root of the list's length.
  *
  * In the code, a stretch is a `PositionRange`, and a position is a `place`. list.ts explains how moves are stored.
- *
- * A list handle may come from another release than the store, as one from a bundle of `hearsay/expiry` does. So do not
- * rename the members that list-order.ts uses, nor those of `Lists` that src/api/store/frozen-names.ts lists.
  */
 import { toByteString } from '../encoding/bytes.ts';
 import { AT, ITEM, TO } from './list-fields.ts';

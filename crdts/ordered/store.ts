@@ -6,8 +6,6 @@
  *
  * Keys are *byte strings*: JavaScript strings with one char (code 0–255) per byte. They compare in byte order with `<`,
  * work as Map keys, are immutable, and need no conversion for ASCII.
- *
- * Bundles of earlier releases call `get`, `put`, `delete` and `range` by name (src/api/store/frozen-names.ts).
  */
 
 import { HearsayError, overLimit } from '../errors/error.ts';

@@ -21,8 +21,7 @@
  *
  * On live dots the join is commutative, associative and idempotent. test/quick/crdts/record.test.ts checks this.
  *
- * In this file, a *row* is a record as it is stored. Bundles of earlier releases read the fields of `Entry` and
- * `StoredRecord` by name (src/api/store/frozen-names.ts).
+ * In this file, a *row* is a record as it is stored.
  *
  * Sources: Almeida, Shoker, Baquero, *Delta state replicated data types* (2018), §5 (the causal CRDTs); Gonçalves et
  * al., *DottedDB* (2017), for a server-wide clock instead of a context per record.
@@ -32,7 +31,7 @@ import { Clock, type DotSet } from '../causality/clock.ts';
 import { type Actor, type Dot, NUMBERS_END } from '../causality/dot.ts';
 import type { Timestamp } from '../causality/timestamp.ts';
 
-/** The kind of a tombstone. Its value cannot change, because public types and released bundles use it. */
+/** The kind of a tombstone. Its value cannot change, because public types use it. */
 export const TOMBSTONE = 'ghost';
 
 /**

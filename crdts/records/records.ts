@@ -15,9 +15,7 @@
  *
  * The cost of an operation depends on the record that it touches, never on the number of records.
  *
- * Bundles of earlier releases use `Edit`, `Decision` and several members of this class by name
- * (src/api/store/frozen-names.ts). Most optional fields of an `Edit` also travel between tabs under their names
- * (src/browser/forwarded-writes/intent.ts).
+ * Most optional fields of an `Edit` travel between tabs under their names (src/browser/forwarded-writes/intent.ts).
  *
  * Sources: Gonçalves et al., *DottedDB* (2017), §III (node clock, key log); Brown et al., *Big(ger) sets* (2016) for
  * the decomposition of containers into records.
@@ -36,7 +34,7 @@ import type { Spans } from '../types/counter-undo.ts';
 
 /**
  * The key under which an edit carries its `RowEdits`. It has nothing to do with a run of a process, and keeps its name
- * because public types mention it and bundles of earlier releases share the symbol. It is a symbol because a follower
+ * because public types mention it, and copies of hearsay share the symbol. It is a symbol because a follower
  * tab of any release sends an edit's other properties to the leader (src/browser/forwarded-writes/intent.ts).
  */
 export const RUN: unique symbol = Symbol.for('hearsay.run.1');
@@ -149,7 +147,6 @@ export class Records {
   readonly lists: Lists = new Lists(() => this.mayHaveDeadlines);
   /**
    * Called before the dots of a record change. With `isPrefix`, a removal is about to hide all records under `path`.
-   * It must stay a field, because released bundles assign it (src/app/live/record-hooks.ts).
    */
   declare changing?: ((path: Path, isPrefix?: boolean) => void) | undefined;
   protected readonly dots: DotPaths;

@@ -5,8 +5,7 @@
  *
  * Invariant: both ways show the same data. A record stands for the bytes that `writeStoredRecord` makes of it.
  *
- * `RowAccess` is public, as the property `rowAccess` of a `Storage`. Released bundles of `hearsay/collections` read
- * `RowRecords` from a store's host (src/api/store/frozen-names.ts). So the member names in this file must not change.
+ * `RowAccess` is public, as the property `rowAccess` of a `Storage`. So the member names in this file must not change.
  */
 import type { Path } from '../encoding/path.ts';
 import type { StoredRecord } from '../records/record.ts';

@@ -24,8 +24,7 @@
  * Source: Balegas et al., *Extending eventually consistent cloud databases for enforcing numeric invariants* (2015).
  * Generations, reclaiming, overdrafts and shortfalls are our additions.
  *
- * A *line* is one counter of the ledger. Released bundles use some members of `Ledger` by name, so those must not be
- * renamed. src/api/store/frozen-names.ts lists them.
+ * A *line* is one counter of the ledger.
  */
 import { readStored } from '../errors/corruption.ts';
 import { HearsayError, overLimit } from '../errors/error.ts';
@@ -286,10 +285,7 @@ export class Ledger {
 
   // ---------------------------------------------------------------- shareholders
 
-  /**
-   * The shareholders that have a share, a debt or a paid debt in an open generation, sorted. The name must not change:
-   * the stock handle in a released bundle of `hearsay/collections` reads it from a store's ledger.
-   */
+  /** The shareholders that have a share, a debt or a paid debt in an open generation, sorted. */
   get holders(): string[] {
     const shareholders = this.#open.flatMap(({ balances, paid }) => [...balances.keys(), ...paid.keys()]);
     return [...new Set(shareholders)].sort();

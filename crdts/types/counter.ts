@@ -59,7 +59,6 @@ export function valueIgnoringSpans(entries: readonly Entry[]): bigint {
 
 /**
  * The actor of a *summary*: a dot that stands in for all dots of a large counter (crdts/engine/large-counters.ts).
- * Released bundles of `hearsay/live` recognise a store's summaries by this value, so it must not change.
  */
 const SUMMARY = '\xff'.repeat(8) as Actor;
 

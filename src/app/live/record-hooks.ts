@@ -2,9 +2,6 @@
  * Connects a view to the records of a store. Where the store is open, the engine announces each change. A follower tab
  * has no engine that writes, so its mirror announces each stored key that is about to change.
  *
- * An app may bundle this file and get its store from a node of another release. So the two `changing` fields must keep their
- * names and stay assignable. Only a space's one `Source` assigns them.
- *
  * source.ts explains the *mirror* and its *frames*, and consistent-view.ts the *view*.
  */
 import { Reader } from '../../../crdts/encoding/bytes.ts';

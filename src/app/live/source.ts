@@ -11,8 +11,7 @@
  * reads bypass the view.
  *
  * In a follower tab, the store reads from a *mirror*, which applies each of the leader's commits as one *frame*
- * (src/browser/follower/mirror.ts). The store may be of another release than this file, so the methods of `Observer`
- * and the members that this file uses on the host are frozen (src/api/store/frozen-names.ts).
+ * (src/browser/follower/mirror.ts).
  */
 import type { Edit, Engine } from '../../../crdts/engine/engine.ts';
 import { HearsayError } from '../../../crdts/errors/error.ts';

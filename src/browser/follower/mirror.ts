@@ -4,9 +4,6 @@
  * the mirror reads that frame from the database, so the loss costs just one read.
  *
  * Invariant: the mirror shows the complete state of the store after some durable commit.
- *
- * The mirror is a follower's `context.observed`, which released bundles read. So the names of the members of
- * `Observed`, and `TrackingStore.changing`, are frozen (src/api/store/frozen-names.ts).
  */
 import type { Clock } from '../../../crdts/causality/clock.ts';
 import { decodeStoredRecord, Engine } from '../../../crdts/engine/engine.ts';

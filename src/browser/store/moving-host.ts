@@ -1,9 +1,6 @@
 /**
  * The object through which a page's handles read and write. It forwards every call to wherever the store is open at the
  * moment: this tab or another one (tab-coordinator.ts).
- *
- * It is a page's `store.host`. Released bundles use the members of that by name, so src/api/store/frozen-names.ts lists
- * those that must not be renamed.
  */
 import type { Edit } from '../../../crdts/engine/engine.ts';
 import type { Lists } from '../../../crdts/lists/list-counts.ts';

@@ -2,8 +2,7 @@
  * A tab's stocks. Every tab is the same shareholder (`holder`), and the leader's share manager (share-manager.ts) acts
  * for all of them.
  *
- * Released bundles use members of `SpaceStocks` by name (src/api/store/frozen-names.ts). The method names that are
- * passed to `onLeader` are sent to other tabs (leader-calls.ts). Neither may change.
+ * The method names that are passed to `onLeader` are sent to other tabs (leader-calls.ts).
  */
 import type { ReserveOptions } from '../../../crdts/handles/host.ts';
 import type { Path } from '../../../crdts/encoding/path.ts';

@@ -101,7 +101,7 @@ export interface RefusedRecord extends Pick<Notice, 'key' | 'fields' | 'type'> {
   readonly id: string;
   /**
    * For a document: the name of the field that holds the chunk. Otherwise, or if it is unknown, ''. It is unrelated to
-   * the slots of placement, and keeps its name because tabs and bundles of earlier releases read it.
+   * the slots of placement.
    */
   readonly slot: string;
   /** Encoded, and empty if there is none. The value of a chunk is its payload. */

@@ -12,9 +12,6 @@
  *     progress.ts         sends what is ready, and runs the timers
  *     role.ts             what differs between a member and a leaf
  *     node-operations.ts  membership and tokens, which concern the node rather than one space
- *
- * Released bundles of entry points use some members of `Replica` by name. src/api/store/frozen-names.ts lists them,
- * under `observed` and `Replica`. They must not be renamed.
  */
 import type { Clock } from '../../../crdts/causality/clock.ts';
 import type { Dot } from '../../../crdts/causality/dot.ts';

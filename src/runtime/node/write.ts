@@ -6,8 +6,7 @@
  * shares with other writes (group-commit.ts). A write that is never awaited cannot cause an unhandled rejection: the
  * commit counts such writes, and the store reports them in its `error` event.
  *
- * `currentDots`, `currentTime` and `hasMade` are marked as internal, but released bundles such as `hearsay/live` use
- * them, so they must not be renamed. src/runtime/node/quorum.ts explains what a write skips and relies on.
+ * src/runtime/node/quorum.ts explains what a write skips and relies on.
  */
 import { Opaque } from '../../../crdts/handles/opaque.ts';
 import { Clock, dotsOf } from '../../../crdts/causality/clock.ts';

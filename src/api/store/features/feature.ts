@@ -6,9 +6,6 @@
  *
  * Two features need no hook. Write rules are part of the replica's role, and live values attach as an `ImportedFeature`
  * (imported.ts) and become the space's `Observer` (space/context.ts).
- *
- * Bundles of other releases use members of `FilesFeature` and `TrashFeature` by name. src/api/store/frozen-names.ts
- * lists those that must not change.
  */
 import type { Path } from '../../../../crdts/encoding/path.ts';
 import type { FileAnswer, FileRequest } from '../../../core/protocol/files.ts';

@@ -234,10 +234,7 @@ class HandleBackend implements SpaceBackend {
   }
 }
 
-/**
- * Forwards the reads and writes of one handle to the copy's host, for as long as both are open. Released bundles call
- * some of its members by name, so those must not change (`store.host` in src/api/store/frozen-names.ts).
- */
+/** Forwards the reads and writes of one handle to the copy's host, for as long as both are open. */
 class SpaceHandleHost implements WritingHost {
   isClosed = false;
   readonly positions = positions;

@@ -25,10 +25,7 @@ import type { WatchOptions } from '../../types/data.ts';
 import type { Reclaimed, ReclaimOptions } from '../../types/stock.ts';
 
 export interface BackendEvents extends StoreEvents {
-  /**
-   * The space has begun to close, or has failed. Apps do not see this event. src/app/live/space-state.ts listens for it
-   * by name, possibly in a bundle of another release, so the name must not change.
-   */
+  /** The space has begun to close, or has failed. Apps do not see this event. src/app/live/space-state.ts listens for it. */
   stopped: [];
 }
 

@@ -2,9 +2,8 @@
  * What a space shares with its handles and views. Entry points such as `hearsay/live` and `hearsay/files` get one of those,
  * and find the rest here.
  *
- * Those entry points may come from another release, so most members of these types must keep their names and meanings.
- * src/api/store/frozen-names.ts lists them. In a follower tab, reads come from a *mirror*, which applies each of the
- * leader's commits as one *frame* (src/browser/follower/mirror.ts).
+ * In a follower tab, reads come from a *mirror*, which applies each of the leader's commits as one *frame*
+ * (src/browser/follower/mirror.ts).
  */
 import type { Clock } from '../../../../crdts/causality/clock.ts';
 import type { Actor, Dot } from '../../../../crdts/causality/dot.ts';
@@ -91,7 +90,7 @@ export interface IndexedSpace {
 }
 
 export class SpaceContext {
-  /** Local bookkeeping of a leaf, which is unrelated to the notes of members. Released bundles call it by this name. */
+  /** Local bookkeeping of a leaf, which is unrelated to the notes of members. */
   readonly notes: LeafBookkeeping;
   readonly skipped = new Skipped();
   readonly unwritten = new Unwritten(() => this.observer?.moved?.());

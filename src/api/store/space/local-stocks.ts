@@ -10,9 +10,6 @@
  *
  * A *standing reserve* is an amount that a leaf keeps in its share. After a take, it asks the members for a *refill*. A
  * *gift* is the write that moves a part of a share to another replica.
- *
- * Released bundles call some members of this class by name, so those must not change (`store.host.stocks` in
- * src/api/store/frozen-names.ts).
  */
 import type { Edit } from '../../../../crdts/engine/engine.ts';
 import { HearsayError, hasCode } from '../../../../crdts/errors/error.ts';

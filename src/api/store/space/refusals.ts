@@ -1,9 +1,6 @@
 /**
  * Reads the refused writes that a leaf has stored (src/core/replica/outcomes/refusal-inbox.ts), in whichever tab it runs. Documents,
  * undo and `hearsay/accounts` build on it. A member and a closed store have none.
- *
- * Entry points such as `hearsay/accounts` include this code, and may run it on a store of a later release. Each name
- * that it uses on the context must therefore be listed in frozen-names.ts.
  */
 import { toByteString } from '../../../../crdts/encoding/bytes.ts';
 import { Clock } from '../../../../crdts/causality/clock.ts';

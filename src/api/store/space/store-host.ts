@@ -5,8 +5,6 @@
  *
  * The edits of an open batch are kept in a *draft*, which reads inside the batch see (src/api/writes/draft.ts). A write
  * that *skips* what is already stored *relies on* the earlier events, and its quorum must cover them (relied-on.ts).
- *
- * Released bundles call most members of `WritingHost` by name. frozen-names.ts lists those, which must not change.
  */
 import type { Actor, Dot } from '../../../../crdts/causality/dot.ts';
 import type { Edit, Engine } from '../../../../crdts/engine/engine.ts';

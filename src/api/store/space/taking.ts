@@ -23,9 +23,7 @@ export interface FetchOptions extends Omit<RequestOptions, 'timeoutMs'>, WaitOpt
   readonly operationId?: string | undefined;
 }
 
-/**
- * The manager of a space's stocks, wherever that is open. Released bundles call some members by name (frozen-names.ts).
- */
+/** The manager of a space's stocks, wherever that is open. */
 export interface SpaceStocks extends StockManager {
   reserve(map: Path, amount: number, options?: ReserveOptions): Promise<void>;
   release(map: Path): Promise<void>;

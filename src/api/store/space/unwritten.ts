@@ -1,8 +1,6 @@
 /**
  * The user's work that is only in memory and is not a write yet, such as the edits of a disconnected document or a running
  * `put` of a file. It counts as unsent. Each space has one of these in each tab.
- *
- * Bundles of other releases call `hold` by name (src/api/store/frozen-names.ts).
  */
 export class Unwritten {
   /** Called after `count` has changed, in a microtask. */

@@ -98,10 +98,7 @@ export class View extends Handles<Write, ViewHost> {
   }
 }
 
-/**
- * Forwards every call to the store and adds the view's options to writes. Released bundles use this host too, so the
- * names that frozen-names.ts lists for `WritingHost` must not change here either.
- */
+/** Forwards every call to the store and adds the view's options to writes. */
 class HostWithWriteOptions implements ViewHost {
   readonly #store: WritingHost;
   readonly #writeOptions: ResolvedWriteOptions;

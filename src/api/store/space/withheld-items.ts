@@ -2,7 +2,7 @@
  * Decodes the writes that a leaf has withheld (src/core/replica/outcomes/withholding.ts).
  *
  * That file defines the stored format and the states of such a write. An item's id is the rest of its stored key, in
- * hexadecimal. Entry points include this code, and may run it on a store of another release.
+ * hexadecimal.
  */
 import { Reader } from '../../../../crdts/encoding/bytes.ts';
 import { documentsAt } from '../../../../crdts/documents/chunk-path.ts';

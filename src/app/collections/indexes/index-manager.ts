@@ -69,7 +69,6 @@ export class IndexManager {
     if (this.#layout.hasWords) this.#words = new WordIndexManager(stored, this.#layout.indexes.length, this.#host.wake);
     this.#stale = stored.marks();
     this.#marked = new Set(this.#stale);
-    // The name `keeper` is frozen: released bundles of `hearsay/collections` set this property too.
     this.#sets.sets.get(stored.key)!.keeper = (names) =>
       this.#host.withoutWrites(() => this.#index(stored, names, this.#sets.wordBudget));
   }

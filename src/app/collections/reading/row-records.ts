@@ -1,6 +1,5 @@
 /**
- * Reads the records of rows from a source: a row at a time where the store offers that, and otherwise one by one. The
- * source may come from an older copy of the package in this process, and then lacks `rowAt` and `pageOfRows`.
+ * Reads the records of rows from a source: a row at a time where the store offers that, and otherwise one by one.
  */
 import { hasPrefix } from '../../../../crdts/encoding/bytes.ts';
 import { endOfName, endOfPrefix, type Path } from '../../../../crdts/encoding/path.ts';

@@ -11,9 +11,6 @@
  *
  * If the row was edited, only its `id` is removed. The other fields are then like any edit that was concurrent with a
  * delete: their writer lists them as unsaved, and src/app/collections/writing/leftovers.ts removes them.
- *
- * This file may run on a store of another release, so the members that it uses on the host are frozen
- * (src/api/store/frozen-names.ts).
  */
 import { removalsUnder } from '../../../../crdts/handles/host.ts';
 import { hostOf } from '../../../../crdts/handles/host-owner.ts';

@@ -19,8 +19,7 @@
  * Invariant: while a set has its head, each row is indexed, marked, changed in the open batch, or ahead of the build.
  * Deleting the head drops the set. A manager deletes the other keys later.
  *
- * These keys and their values are stored, and the manager may come from the bundle of another release. So the formats
- * must not change, nor the names that src/api/store/frozen-names.ts lists for `IndexSets` and `IndexSet`.
+ * These keys and their values are stored, so their formats must not change.
  */
 import { hasPrefix, toByteString } from '../../../../crdts/encoding/bytes.ts';
 import type { Engine } from '../../../../crdts/engine/engine.ts';
@@ -67,10 +66,7 @@ export interface WordBudget {
 }
 
 export interface IndexSet {
-  /**
-   * Updates the entries of these rows. It must not write records. The index manager assigns it, and released bundles do
-   * so under this name.
-   */
+  /** Updates the entries of these rows. It must not write records. The index manager assigns it. */
   keeper?: (names: ReadonlySet<string>) => void;
   markCount?: number;
 }

@@ -58,7 +58,7 @@ export interface RemovalParts {
 }
 
 export class Removals {
-  /** The pending removals. Write rules from the bundles of earlier releases read them under this name. */
+  /** The pending removals. */
   readonly notes: PendingRemovals;
   readonly #parts: RemovalParts;
   readonly #progress = new Map<RemovalId, Progress>();

@@ -76,7 +76,7 @@ export interface RulesParts {
 export class Rules {
   /** Decides whether a batch is allowed. */
   readonly evaluator: Evaluator;
-  /** Runs the app's rules for the evaluator. Released bundles read it by this name (src/api/store/frozen-names.ts). */
+  /** Runs the app's rules for the evaluator. */
   readonly runner: RuleRunner;
   /** Validates what this member writes for an HTTP or Redis client. */
   readonly clientEdits: ClientEdits;

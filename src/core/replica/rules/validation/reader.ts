@@ -7,9 +7,6 @@
  *
  * Rules run on the member's only thread, so all reads for one batch share a limit. A leaf also pays for them
  * (src/core/sync/validation/rewrite-budget.ts), which bounds the reads for many batches.
- *
- * A rule may come from another release. So the members of `SpaceReader` and `ValidationState` that
- * src/api/store/frozen-names.ts lists must not be renamed.
  */
 import { HearsayError } from '../../../../../crdts/errors/error.ts';
 import { Handles, type Host } from '../../../../../crdts/handles/handles.ts';
@@ -56,7 +53,7 @@ export const awaitsIndex = (error: unknown): boolean =>
 
 /** Read-only handles of one space. They are valid while the rule runs. A write throws `NotPermitted`. */
 export class SpaceReader extends Handles<never> {
-  /** Internal. The name cannot change, because the rules of released bundles read it. */
+  /** Internal. */
   readonly judging: ValidationState;
   readonly #source: RecordSource;
   readonly #createAfter: (() => SpaceReader) | undefined;

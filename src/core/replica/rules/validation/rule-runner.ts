@@ -110,7 +110,6 @@ export class RuleRunner {
   /**
    * True while a rule runs, which is in the middle of the replica's work. If the rule reads the app's store, live values then
    * read the replica itself instead of their consistent view of it, and indexes are not updated.
-   * Released bundles read it by this name (src/api/store/frozen-names.ts).
    */
   get isRunning(): boolean {
     return this.#isRunning;

@@ -1,9 +1,5 @@
 /**
  * What a write rule is given and may answer, and how the change of one record is put to it.
- *
- * A rule may come from another release. So the members of `BatchRule`, `ProposedBatch` and `Change` that
- * src/api/store/frozen-names.ts lists must not be renamed, nor those of the values that pass through them, such as a
- * `Question`.
  */
 import { documentsAt } from '../../../../../crdts/documents/chunk-path.ts';
 import { corruptRecordError, readStored } from '../../../../../crdts/errors/corruption.ts';
