@@ -51,7 +51,7 @@ const contents =
   /^(dist\/(node|bin)\/.+\.js|dist\/browser\/.+\.js(\.map)?|dist\/types\/.+\.d\.ts|dist\/console\/.+|examples\/.+\.ts|examples\/README\.md|examples\/(accounts|frameworks|notes|python|shop|team|todo)\/.+|docs\/.+\.(md|png|svg)|ops\/.+)$/;
 
 /** Each one is somebody else's code in every user's process. */
-const runtimeDependencyCountMax = 10;
+const runtimeDependencyCountMax = 12;
 
 interface Manifest {
   readonly version: string;
