@@ -1,5 +1,5 @@
 /** Opens feed sessions through a member's HTTP API. Reconnecting and typed rows are the same code as on a member. */
-import { hasCode, HearsayError } from '../../../crdts/errors/error.ts';
+import { hasCode } from '../../../crdts/errors/error.ts';
 import { feedOpener } from '../../runtime/feed/consumer.ts';
 import type { Feed, FeedOptions, FeedSession, SessionOptions } from '../../runtime/feed/contract.ts';
 import { HttpFeedSession, isTemporary, TTL_MS } from './feed-session.ts';
@@ -13,18 +13,15 @@ export const openFeed = (sender: Sender, name: string, options?: FeedOptions): F
   feedOpener({ open: (...values) => openSession(sender, ...values) })(name, options);
 
 export async function openSession(sender: Sender, name: string, options: SessionOptions): Promise<FeedSession> {
-  const { spaces, defaultSpace, prefix, from, ifAvailable = false, signal } = options;
+  const { spaces, defaultSpace, prefix, from, changesMax, ifAvailable = false, signal } = options;
   const waitMs = ifAvailable ? 0 : Math.max(1, Math.min(WAIT_MS, sender.options.waitMaxMs ?? WAIT_MS));
-  let { changesMax } = options;
+  const body = { name, spaces, defaultSpace, prefix, from, changesMax, ttlMs: TTL_MS, waitMs };
   for (;;) {
-    const body = { name, spaces, defaultSpace, prefix, from, changesMax, ttlMs: TTL_MS, waitMs };
     try {
       const { json } = await sender.ask<{ session: string }>('POST', '/v1/feed-sessions', { body, signal, waitMs });
       return await HttpFeedSession.begin(sender, json.session, signal);
     } catch (error) {
-      // A member of an older release refuses the field.
-      if (changesMax !== undefined && hasCode(error, ['InvalidRequest'])) changesMax = undefined;
-      else if (ifAvailable || !hasCode(error, ['FeedInUse'])) throw explained(sender, error);
+      if (ifAvailable || !hasCode(error, ['FeedInUse'])) throw explained(sender, error);
     }
   }
 }
@@ -32,8 +29,6 @@ export async function openSession(sender: Sender, name: string, options: Session
 /** The consumer reconnects after `Unreachable`, but would stop after `StorageClosed`. */
 function explained(sender: Sender, error: unknown): unknown {
   if (!(error instanceof ClientError) || error.code === 'Unreachable') return error;
-  if (error.code === 'RouteUnknown')
-    return new HearsayError('RouteUnknown', 'The node is too old for feeds. Upgrade every member.');
   // This member may be cut off from the others, while the next one reaches them.
   if (hasCode(error, ['QuorumNotReached', 'Timeout'])) sender.moveOn();
   return isTemporary(error) ? new ClientError('Unreachable', error.message, { cause: error }) : error;

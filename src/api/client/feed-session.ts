@@ -52,8 +52,7 @@ export class HttpFeedSession implements FeedSession {
   /** Why the last request failed, unless one has succeeded since. */
   #failure: Error | undefined;
   #received = 0;
-  /** Null once a member of an older release has refused the field. */
-  #changesMax: number | null | undefined;
+  #changesMax: number | undefined;
   #pending: Promise<SessionBatch> | undefined;
   #closing: Promise<void> | undefined;
 
@@ -82,7 +81,7 @@ export class HttpFeedSession implements FeedSession {
   }
 
   async next(signal?: AbortSignal, changesMax?: number): Promise<SessionBatch> {
-    if (this.#changesMax !== null) this.#changesMax = changesMax;
+    this.#changesMax = changesMax;
     const isEarly = this.#pending !== undefined;
     let batch: SessionBatch;
     try {
@@ -115,15 +114,10 @@ export class HttpFeedSession implements FeedSession {
   async #poll(): Promise<SessionBatch> {
     const waitMs = Math.min(POLL_MS, this.#sender.options.waitMaxMs ?? POLL_MS);
     for (;;) {
-      const body = { after: this.#received, waitMs, changesMax: this.#changesMax ?? undefined };
+      const body = { after: this.#received, waitMs, changesMax: this.#changesMax };
       const options = { body, silenceMs: waitMs + TTL_MS, answerBytesMax: BATCH_BYTES_MAX };
-      try {
-        const { batch } = await this.#ask<{ batch: SessionBatch | null }>('next', options);
-        if (batch !== null) return { ...batch, changes: batch.changes.map(changeOf) };
-      } catch (error) {
-        if (body.changesMax === undefined || !hasCode(error, ['InvalidRequest'])) throw error;
-        this.#changesMax = null;
-      }
+      const { batch } = await this.#ask<{ batch: SessionBatch | null }>('next', options);
+      if (batch !== null) return { ...batch, changes: batch.changes.map(changeOf) };
     }
   }
 

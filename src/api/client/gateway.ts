@@ -8,7 +8,7 @@
  * changes once a try may have been executed, so that the operation runs at most once. src/core/protocol/agreement.ts
  * explains the answers.
  */
-import { hasCode, HearsayError } from '../../../crdts/errors/error.ts';
+import { hasCode } from '../../../crdts/errors/error.ts';
 import { decodeValue, encodeValue } from '../../../crdts/types/register.ts';
 import { type Coordination, coordinate } from '../../runtime/coordination/coordination.ts';
 import type { Gateway } from '../../runtime/coordination/gateway.ts';
@@ -182,13 +182,7 @@ class HttpGateway implements Gateway {
     const { code, status } = error;
     if (hasCode(error, CLOSING)) return this.#sender.unreachable('it is shutting down', error);
     if (code === 'AnswerInvalid' && (status ?? 0) >= 500) return this.#sender.unreachable(`status ${status}`, error);
-    if (code !== 'RouteUnknown') return error;
-    if (this.#sender.isInSpace)
-      return new HearsayError('AgreementRefused', 'The node is too old for agreement in spaces. Upgrade every member.');
-    return new HearsayError(
-      'AgreementOff',
-      'The node is too old for agreement. Upgrade it, then run "hearsay agreement init".',
-    );
+    return error;
   }
 }
 

@@ -12,7 +12,7 @@ import { SIGN_IN_PATH } from '../../platform/auth/jwt.ts';
 import { abortWith } from '../../platform/system/abort.ts';
 import { onAbort } from '../../platform/system/on-abort.ts';
 import type { Json } from '../http/json.ts';
-import { namesIntoQuery, PLACEHOLDER } from '../http/path-names.ts';
+import { namesIntoQuery } from '../http/path-names.ts';
 import { reasonOf } from '../../platform/system/network-reason.ts';
 import { isExposed } from '../../platform/transport/sealed-http/contract.ts';
 import type { Chunks, Fetch, FetchInit, FetchResponse } from './fetch.ts';
@@ -151,9 +151,6 @@ export function nodeUrl(text: string): URL {
 export class Endpoint {
   readonly base: URL;
   readonly options: SenderOptions;
-  /** True for a node that predates names in the query, once it is known that paths reach it unchanged. */
-  #takesNamesInPath = false;
-
   readonly #token: () => string | undefined;
   readonly #socketClass: unknown;
 
@@ -168,11 +165,7 @@ export class Endpoint {
   /** Returns the full URL for a path such as `/v1/status`. */
   urlOf(path: string, query: Query = {}): string {
     const target = path + queryText(query);
-    return this.#absolute(this.#takesNamesInPath ? target : (namesIntoQuery(target)?.url ?? target));
-  }
-
-  #absolute(target: string): string {
-    return this.base.origin + this.base.pathname.replace(/\/$/, '') + target;
+    return this.base.origin + this.base.pathname.replace(/\/$/, '') + (namesIntoQuery(target) ?? target);
   }
 
   /** Returns the response's JSON object, not decoded. Throws `ClientError`, or the reason of an aborted signal. */
@@ -188,41 +181,12 @@ export class Endpoint {
 
   /** Returns a response whose body is streamed. Throws like `ask`. */
   async open(method: string, path: string, options: AttemptOptions): Promise<Opened> {
-    const target = path + queryText(options.query ?? {});
-    const moved = this.#takesNamesInPath ? undefined : namesIntoQuery(target);
-    if (moved === undefined) return this.#open(method, target, options);
-    try {
-      return await this.#open(method, moved.url, options);
-    } catch (error) {
-      if (!rejectsNamesInQuery(error)) throw error;
-      this.#takesNamesInPath = await this.#keepsEncodedSlashes(options);
-      if (this.#takesNamesInPath || !moved.needsEncodedSlashes) return this.#open(method, target, options);
-      const text = `A proxy at ${this.base.origin} would change the slashes in this name, and the node is too old to take the name in the query. Upgrade the node.`;
-      throw new ClientError('InvalidRequest', text, { cause: error });
-    }
-  }
-
-  /**
-   * Tests whether `%2F` in a path reaches the node unchanged. If it does, this path matches no route. If a proxy
-   * decodes it, it matches a route that has no GET, which gives another error.
-   */
-  async #keepsEncodedSlashes({ signal, cancelled }: AttemptOptions): Promise<boolean> {
-    try {
-      await textOf((await this.#open('GET', '/v1/members%2F-', { signal, cancelled })).chunks, PROBLEM_BYTES_MAX);
-      return false;
-    } catch (error) {
-      if (!(error instanceof ClientError) || error.code === 'Unreachable') throw error;
-      return error.code === 'RouteUnknown';
-    }
-  }
-
-  async #open(method: string, target: string, options: AttemptOptions): Promise<Opened> {
     const { body, upload, headers = {}, signal, cancelled, waitMs = 0 } = options;
     const { silenceMs = SILENCE_MS } = this.options;
-    const isSignIn = target === SIGN_IN_PATH;
+    const isSignIn = path === SIGN_IN_PATH;
     // Signing in replaces the token, which may no longer open an encrypted connection.
     const token = isSignIn ? undefined : this.#token();
-    const url = this.#absolute(target);
+    const url = this.urlOf(path, options.query);
     const provided = this.options.fetch;
     const isSealed = provided === undefined && (token !== undefined || isSignIn) && isExposed(url);
     const send = isSealed ? this.#sealedFetch : provided;
@@ -367,12 +331,6 @@ export function truncated(url: string, why: string | undefined, cause?: unknown)
     cause,
   });
 }
-
-/** A node that predates path-names.ts rejects the parameter, or first checks the token against the placeholder. */
-const rejectsNamesInQuery = (error: unknown): boolean =>
-  error instanceof ClientError &&
-  ((error.code === 'InvalidRequest' && /^Unknown query parameter '(key|space)'/.test(error.message)) ||
-    (error.code === 'NotPermitted' && error.facts['space'] === PLACEHOLDER));
 
 const NOT_CONNECTED: ReadonlySet<unknown> = new Set([
   'ECONNREFUSED',

@@ -3,7 +3,6 @@
  * request. Reads return promises. A write resolves once it is durable on the node, or on `w` members.
  */
 import { Opaque } from '../../../crdts/handles/opaque.ts';
-import { hasCode } from '../../../crdts/errors/error.ts';
 import type { TakeOptions } from '../../../crdts/stocks/stock.ts';
 import { fromAnswer, type Json, toJson } from '../http/json.ts';
 import { itemsOfFields } from '../../../crdts/lists/list-fields.ts';
@@ -129,7 +128,7 @@ function read<Answer extends object>(
   });
 }
 
-async function write<Answer extends Written>(
+export async function write<Answer extends Written>(
   requests: Requests,
   { key, fields }: Address,
   method: string,
@@ -145,28 +144,6 @@ async function write<Answer extends Written>(
     signal,
   });
 }
-
-/** Deletes a row or the items of a list, as `query` says. If a node of an earlier release refuses that, deletes the map. */
-export function deleteMapOnAnyRelease(
-  requests: Requests,
-  address: Address,
-  { w, sloppy, timeoutMs, idempotencyKey, signal }: WriteOptions = {},
-  query: Query,
-): Promise<Written> {
-  // The caller may reuse its object while the call waits for its turn.
-  const options = { w, sloppy, timeoutMs, idempotencyKey, signal };
-  return requests.inOneTurn(async (turn) => {
-    try {
-      return await write(turn, address, 'DELETE', options, query);
-    } catch (error) {
-      if (!hasCode(error, ['InvalidRequest'])) throw error;
-      return write(turn, address, 'DELETE', options, { type: 'map' });
-    }
-  }, signal);
-}
-
-/** A node of an earlier release refuses the parameter, also if it is false. */
-const cascadeQuery = (options: DeleteOptions | undefined): Query => (options?.cascade ? { cascade: true } : {});
 
 /** A register: a single value. */
 export class RemoteRegister<T extends Storable<T> = Value> extends Handle {
@@ -365,9 +342,8 @@ export class RemoteList<T extends Storable<T> = Value> extends Handle {
   }
 
   /** Removes the items. Other fields of the map, and documents in it, stay. */
-  async clear(options?: WriteOptions): Promise<Written> {
-    // An older node knows lists only as maps, and clears the whole map.
-    return deleteMapOnAnyRelease(this.requests, this.address, options, { type: 'list' });
+  clear(options?: WriteOptions): Promise<Written> {
+    return write(this.requests, this.address, 'DELETE', options, { type: 'list' });
   }
 }
 
@@ -393,7 +369,7 @@ export class RemoteMap extends Handle {
   }
 
   clear(options?: DeleteOptions): Promise<Written> {
-    return write(this.requests, this.address, 'DELETE', options, { type: this.type, ...cascadeQuery(options) });
+    return write(this.requests, this.address, 'DELETE', options, { type: this.type, cascade: options?.cascade });
   }
 
   /** Returns the map as a plain object. Throws `AnswerTooLarge` for a large map; use `entries` instead. */
@@ -466,7 +442,7 @@ export class RemotePlace extends Opaque {
 
   /** Removes the values of all types that the node has seen here. Concurrent updates survive. */
   delete(options?: DeleteOptions): Promise<Written> {
-    return write(this.#requests, this.#address, 'DELETE', options, cascadeQuery(options));
+    return write(this.#requests, this.#address, 'DELETE', options, { cascade: options?.cascade });
   }
 
   /** Returns the documents stored here, such as those of Yjs or Automerge. */

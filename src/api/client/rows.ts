@@ -10,18 +10,11 @@ import type { FieldEdit } from '../../../crdts/rows/row-layout.ts';
 import type { Value } from '../../../crdts/encoding/value.ts';
 import { withOwnSignal } from '../../platform/system/abort.ts';
 import { type BatchOperation, type RowOperation, sendBatch } from './batch.ts';
-import { insertOnAnyRelease } from './earlier-rows.ts';
+import { ClientError } from './http.ts';
 import { fromAnswer, type Json, toJson } from '../http/json.ts';
 import type { IndexAnswer, IndexRequest } from '../types/api-indexes.ts';
 import type { Page, TypeName, Written } from '../types/responses.ts';
-import {
-  deleteMapOnAnyRelease,
-  type DeleteOptions,
-  keySegment,
-  type ReadOptions,
-  RemotePlace,
-  type WriteOptions,
-} from './places.ts';
+import { type DeleteOptions, keySegment, type ReadOptions, RemotePlace, write, type WriteOptions } from './places.ts';
 import { itemsOf, type Requests } from './requests.ts';
 
 export interface ListedRow {
@@ -72,12 +65,6 @@ type JsonRow = Omit<ListedRow, 'fields'> & { readonly fields: readonly RowField<
 
 const PAGE_LIMIT_MAX = 1_000;
 
-/** How release 0.2.0 answers a route that it lacks. */
-const NO_ROUTE = ['RouteUnknown', 'MethodNotAllowed'] as const;
-
-/** Requests that run at once if a node has to be asked key by key. */
-const PARALLEL_MAX = 8;
-
 export class RemoteRows {
   readonly #requests: Requests;
   readonly #inSession: () => Requests;
@@ -122,29 +109,14 @@ export class RemoteRows {
   async several(keys: readonly string[], options: RowReadOptions = {}): Promise<(ListedRow | undefined)[]> {
     const { fields, timeoutMs, signal } = options;
     const found: (ListedRow | undefined)[] = [];
-    const next = (count: number): string[] => keys.slice(found.length, found.length + count);
-    try {
-      while (found.length < keys.length) {
-        const request = {
-          query: { field: fields, timeoutMs },
-          body: { keys: next(PAGE_LIMIT_MAX) },
-          waitMs: timeoutMs,
-          signal,
-        };
-        const { items } = await this.#requests.ask<{ items: (JsonRow | null)[] }>('POST', '/v1/rows', request);
-        if (items.length === 0) break;
-        for (const item of items) found.push(item === null ? undefined : rowOf(item));
-      }
-    } catch (error) {
-      if (!hasCode(error, NO_ROUTE)) throw error;
+    while (found.length < keys.length) {
+      const body = { keys: keys.slice(found.length, found.length + PAGE_LIMIT_MAX) };
+      const request = { query: { field: fields, timeoutMs }, body, waitMs: timeoutMs, signal };
+      const { items } = await this.#requests.ask<{ items: (JsonRow | null)[] }>('POST', '/v1/rows', request);
+      if (items.length === 0)
+        throw new ClientError('AnswerInvalid', 'The response has no rows. Is this a hearsay node?');
+      for (const item of items) found.push(item === null ? undefined : rowOf(item));
     }
-    const one = (key: string): Promise<ListedRow | undefined> =>
-      this.get(key, { fields, timeoutMs, signal }).catch((error: unknown) => {
-        if (hasCode(error, ['RecordDamaged', 'PageDamaged'])) return { key, fields: [], isDamaged: true as const };
-        if (hasCode(error, ['NotPermitted'])) return undefined;
-        throw error;
-      });
-    while (found.length < keys.length) found.push(...(await Promise.all(next(PARALLEL_MAX).map(one))));
     return found;
   }
 
@@ -158,7 +130,7 @@ export class RemoteRows {
       const request = { query: { prefix, timeoutMs }, body, waitMs: timeoutMs, signal };
       return (await this.#requests.ask<{ index?: IndexAnswer }>('POST', '/v1/index', request)).index;
     } catch (error) {
-      if (hasCode(error, [...NO_ROUTE, 'BodyTooLarge'])) return undefined;
+      if (hasCode(error, ['BodyTooLarge'])) return undefined;
       throw error;
     }
   }
@@ -195,16 +167,8 @@ export class RemoteRows {
   /** Creates a row, whose id is the end of `key`. Throws `RowExists`. */
   async insert(key: string, edits: readonly FieldEdit[], options?: RowWriteOptions): Promise<Written> {
     // The caller may change its arguments while the call waits for its turn.
-    const sent = edits.map(jsonEditOf);
     const positions = options?.positions?.map((each) => ({ ...each }));
-    const waits = withOwnSignal(options);
-    return this.#requests.inOneTurn(
-      (turn) =>
-        insertOnAnyRelease((adapt) =>
-          writeRow(turn, 'insert', key, sent.map(adapt), { ...waits, positions: positions?.map(adapt) }),
-        ),
-      waits.signal,
-    );
+    return writeRow(this.#requests, 'insert', key, edits.map(jsonEditOf), { ...withOwnSignal(options), positions });
   }
 
   /** Applies the edits in one batch, unless the row does not exist. */
@@ -215,7 +179,7 @@ export class RemoteRows {
   /** Deletes a row with all its fields. If it is gone already, the edits that a device has yet to get back stay. */
   async delete(key: string, options?: DeleteOptions): Promise<Written> {
     if (options?.cascade) return new RemotePlace(this.#requests, key).map().clear(options);
-    return deleteMapOnAnyRelease(this.#requests, { key, fields: [] }, options, { type: 'map', row: true });
+    return write(this.#requests, { key, fields: [] }, 'DELETE', options, { type: 'map', row: true });
   }
 }
 

@@ -68,10 +68,6 @@ export class Sender {
     return this.#failover.current.base;
   }
 
-  get isInSpace(): boolean {
-    return this.#root !== '/v1/';
-  }
-
   get options(): SenderOptions {
     return this.#failover.current.options;
   }

@@ -1,7 +1,6 @@
 /** The data API of one space. `Client` has it for the default space, and `client.space(name)` for a named one. */
 import { Opaque } from '../../../crdts/handles/opaque.ts';
 import { fromAnswer, type Json, toJson } from '../http/json.ts';
-import { hasCode } from '../../../crdts/errors/error.ts';
 import type { Storable, Value } from '../../../crdts/encoding/value.ts';
 import type {
   BucketDigests,
@@ -365,16 +364,8 @@ export class RemoteSpace extends Keys {
     prefix = '',
     { files = true, signal }: CallOptions & { readonly files?: boolean | undefined } = {},
   ): Promise<AsyncGenerator<Uint8Array, void>> {
-    try {
-      return await this.bytes('GET', '/v1/export', {
-        query: { prefix: prefix || undefined, files: files ? undefined : 'false' },
-        signal,
-      });
-    } catch (error) {
-      // An older node lacks the parameter, and never exports contents.
-      if (files || !hasCode(error, ['InvalidRequest'])) throw error;
-      return this.export(prefix, { signal });
-    }
+    const query = { prefix: prefix || undefined, files: files ? undefined : 'false' };
+    return this.bytes('GET', '/v1/export', { query, signal });
   }
 
   /** Imports up to 1,000 exported items in one batch. Items that already match are skipped, as are files without contents. */

@@ -81,7 +81,7 @@ export type SocketClass = new (url: string, protocols: string[]) => Socket;
 type Connect = (since: string | undefined, signal: AbortSignal) => Promise<AsyncIterable<ServerEvent>>;
 
 const PATH = '/v1/watch';
-/** Both names are sent to nodes of every release, and must match src/api/http/streams/sockets.ts. */
+/** Both names must match src/api/http/streams/sockets.ts. */
 const SUBPROTOCOL = 'hearsay.watch.1';
 const BEARER = 'hearsay.bearer.';
 /** Both transports have a heartbeat every 15 s. */

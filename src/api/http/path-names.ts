@@ -7,11 +7,10 @@
  *
  *     /v1/spaces/a%2Fb/keys/x%2F..%2Fy   ⇄   /v1/spaces/-/keys/-?space=a%2Fb&key=x%2F..%2Fy
  *
- * The route stays in the path, so a proxy's rules for routes still apply. A node that predates this form rejects the
- * unknown parameter and does nothing.
+ * The route stays in the path, so a proxy's rules for routes still apply.
  */
 
-export const PLACEHOLDER = '-';
+const PLACEHOLDER = '-';
 
 /** The routes that end in `{key}`. Agreed keys, leases and queues count as keys. */
 const KEYED = 'keys|rows|stocks|files|documents|copies|explain|resolve|agreed|leases|queues';
@@ -31,23 +30,15 @@ interface Parts {
   readonly pairs: readonly string[];
 }
 
-export interface MovedNames {
-  readonly url: string;
-  /** True if the original URL addresses something else behind a proxy that decodes `%2F`. */
-  readonly needsEncodedSlashes: boolean;
-}
-
 /** Moves the names that a proxy may change to the query. Returns undefined if `url`, a path and query, has none. */
-export function namesIntoQuery(url: string): MovedNames | undefined {
+export function namesIntoQuery(url: string): string | undefined {
   const parts = partsOf(url);
   if (parts === undefined) return undefined;
   const [space, key] = [decoded(parts.space), decoded(parts.key)];
-  const isSpaceSplit = space?.includes('/') === true;
-  const isKeyMerged = key !== undefined && FRAGILE_PART.test(key);
-  const movesSpace = space !== undefined && (isSpaceSplit || FRAGILE_CHARACTER.test(space));
-  const movesKey = key !== undefined && (isKeyMerged || FRAGILE_CHARACTER.test(key));
+  const movesSpace = space !== undefined && (space.includes('/') || FRAGILE_CHARACTER.test(space));
+  const movesKey = key !== undefined && (FRAGILE_PART.test(key) || FRAGILE_CHARACTER.test(key));
   if (!movesSpace && !movesKey) return undefined;
-  const moved = urlOf({
+  return urlOf({
     space: movesSpace ? PLACEHOLDER : parts.space,
     route: parts.route,
     key: movesKey ? PLACEHOLDER : parts.key,
@@ -58,7 +49,6 @@ export function namesIntoQuery(url: string): MovedNames | undefined {
       ...parts.pairs,
     ],
   });
-  return { url: moved, needsEncodedSlashes: isSpaceSplit || isKeyMerged };
 }
 
 /** Returns `url` with each name in its place in the path. Other uses of `space` and `key` stay, and are rejected later. */

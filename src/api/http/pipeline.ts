@@ -164,8 +164,7 @@ export class Pipeline {
   }
 
   async #answer(visit: Visit): Promise<Reply> {
-    // Names that the client put in the query return to the path. A request is forwarded with this URL too, because the
-    // holder may run an earlier release, which does not accept names in the query.
+    // Names that the client put in the query return to the path. A request is forwarded with this URL too.
     const url = namesIntoPath(visit.url);
     const target = parseTarget(url);
     const { route, space, part } = findRoute(visit.method, target);

@@ -19,7 +19,6 @@ import type { IndexManager } from './index-manager.ts';
 import { idOfName, Layout } from './layout.ts';
 import { wayOf } from './search.ts';
 import { CorruptIndex, type StoredSet } from './stored-set.ts';
-import { withEarlierWords } from './signature.ts';
 import { type Upkeep, upkeepIn } from './upkeep.ts';
 
 /** Reading a collection with fewer records costs about as much as using its index. */
@@ -168,16 +167,9 @@ export class MemberIndexes implements IndexesFeature {
   }
 }
 
-/**
- * A client may be of an earlier release, whose signature has an earlier version of the index of words (signature.ts).
- * Version 1 has other keys outside ASCII, so its searches are answered only for ASCII letters and digits. Without an
- * answer, a client reads the rows itself.
- */
-function canAnswer(layout: Layout, { signature, words }: IndexRequest): boolean {
-  if (signature === layout.signature) return true;
-  if (layout.hasWords && signature === withEarlierWords(layout.baseSignature)) return true;
-  return signature === layout.baseSignature && (words?.prefixes ?? []).every((prefix) => /^[a-z0-9]+$/.test(prefix));
-}
+/** Without an answer, a client reads the rows itself. */
+const canAnswer = (layout: Layout, { signature, words }: IndexRequest): boolean =>
+  signature === (words === undefined ? layout.baseSignature : layout.signature);
 
 class TooLarge extends Error {}
 

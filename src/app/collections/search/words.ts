@@ -96,7 +96,7 @@ export function keysOf(word: string): string[] {
 /** Returns the keys under which an index has a row with this text, or undefined if there are more than `countMax`. */
 export function keysIn(text: string, countMax: number): Set<string> | undefined {
   const keys = new Set<string>();
-  // Clients of earlier releases look up Acme™ as `acmetm` in a member's index.
+  // Stored indexes also have Acme™ as `acmetm`. Leaving that key out would need a new version of words (signature.ts).
   const joined = text.search(SPELLED) < 0 ? [] : (foldCharacters(text).match(patterns().word) ?? []);
   for (const word of wordsOf(text).concat(joined)) {
     for (const key of keysOf(word)) keys.add(key);

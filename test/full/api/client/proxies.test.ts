@@ -4,7 +4,7 @@ import { type AddressInfo, connect, createServer } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { WebSocket } from 'ws';
-import { Client, type Fetch, keySegment } from '../../../../src/api/client/index.ts';
+import { Client, keySegment } from '../../../../src/api/client/index.ts';
 import { createApi } from '../../../../src/api/http/api.ts';
 import { namesIntoQuery } from '../../../../src/api/http/path-names.ts';
 import { ROUTES } from '../../../../src/api/http/routes.ts';
@@ -113,26 +113,11 @@ describe.skipIf(!hasNginx)('names behind nginx', () => {
     expect(outcome).toMatchObject({ code: 0 });
     expect([...store.keys()]).toEqual(['users/ann/../bob']);
   });
-
-  /** Answers as an older node does, which takes names only in the path. */
-  const asOldNode: Fetch = async (url, init) =>
-    new URL(url).searchParams.has('key')
-      ? Response.json({ code: 'InvalidRequest', detail: "Unknown query parameter 'key'. This route" }, { status: 400 })
-      : fetch(url, init);
-
-  test('an old node gets a name in the path only if the path arrives unchanged', async () => {
-    const store = await openNode();
-    const proxied = new Client(await behindNginx(store.port), { fetch: asOldNode });
-    await expect(proxied.register('users/ann/../bob').set(1)).rejects.toThrow('Upgrade the node');
-    await proxied.register('100%').set(1);
-    await new Client(store.address ?? '', { fetch: asOldNode }).register('a/../b').set(1);
-    expect([...store.keys()]).toEqual(['100%', 'a/../b']);
-  });
 });
 
 test('every route that takes a name in its path can take it in the query', () => {
   for (const { path } of ROUTES.filter((route) => /\{(key|name)\}/.test(route.path)))
-    expect(namesIntoQuery(path.replaceAll(/\{(key|name)\}/g, '%2F..'))?.url, path).toMatch(/^[^%]+\?/);
+    expect(namesIntoQuery(path.replaceAll(/\{(key|name)\}/g, '%2F..')), path).toMatch(/^[^%]+\?/);
 });
 
 test("a token's prefixes apply to a key in the query, which cannot override a key in the path", async () => {

@@ -171,22 +171,16 @@ describe('with references, search and unique fields', () => {
     { indexes: ['rank'] },
   );
 
-  const ofEarlierRelease: Fetch = (url, init) => {
-    const path = new URL(url).pathname;
-    const target = init.method === 'POST' && /\/(index|rows)$/.test(path) ? `${url}`.replace(path, '/v1/unknown') : url;
-    return (fetch as unknown as Fetch)(target, init);
-  };
-
   test.each([
-    ['the same schema', { validate }, {}],
-    ['another schema', { validate: rowRules(others, allow) }, {}],
-    ['an earlier release', {}, { fetch: ofEarlierRelease }],
-  ])('random calls give the records, rows and errors of a store, on a member with %s', async (name, options, more) => {
+    ['the same schema', { validate }],
+    ['another schema', { validate: rowRules(others, allow) }],
+    ['no schema', {}],
+  ])('random calls give the records, rows and errors of a store, on a member with %s', async (name, options) => {
     let state = name.length;
     const pick = <T>(choices: readonly T[]): T =>
       choices[((state = (state * 48_271) % 2_147_483_647) >> 4) % choices.length]!;
     const [store, node] = [await openStore(), await openNode(options)];
-    const client = clientOf(node, more);
+    const client = clientOf(node);
     const ids = ['a', 'b', 'c', '\u{1f600}', '\uff5e'];
     const rowsOf = {
       projects: () => ({ name: pick(['x', 'y']) }),
