@@ -19,6 +19,7 @@ import type { Path } from '../encoding/path.ts';
 import { dotOfKey, type DotPaths, keyOfDot } from '../records/records.ts';
 import type { Key, OrderedStore } from '../ordered/store.ts';
 import { StoredMap, type ValueCodec } from '../ordered/stored-map.ts';
+import { kindPrefix } from './key-layout.ts';
 
 /**
  * A group holds the dots whose keys (`keyOfDot`) differ only in the last four bits. Larger groups would make replacing
@@ -80,14 +81,13 @@ export class DotIndex implements DotPaths {
   #lastDot: Dot | undefined;
   readonly #growing = new Writer();
 
-  /** `prefixOfKind` returns the key prefix for a letter. */
-  constructor(store: OrderedStore, prefixOfKind: (letter: string) => string) {
-    this.#groups = new StoredMap(store, prefixOfKind('i'), {
+  constructor(store: OrderedStore) {
+    this.#groups = new StoredMap(store, kindPrefix('i'), {
       // Copy, or an in-memory store would retain the whole slab, including older versions of the group.
       encode: (bytes) => (store.isCopying === true ? bytes : bytes.slice()),
       decode: (bytes) => bytes,
     });
-    this.#alone = new StoredMap(store, prefixOfKind('d'), PATH);
+    this.#alone = new StoredMap(store, kindPrefix('d'), PATH);
   }
 
   get #hasAlone(): boolean {

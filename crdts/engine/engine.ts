@@ -117,7 +117,6 @@ const SEARCHED_EXPIRIES_MAX = 1_000;
 
 export class Engine extends Records {
   readonly store: OrderedStore;
-  readonly shard: number;
   readonly counters: LargeCounters;
   /** Reads whole rows, if the store keeps them together. */
   readonly wholeRows: RowMap | undefined;
@@ -141,21 +140,19 @@ export class Engine extends Records {
   /** Undefined until it is first needed. */
   #mayHaveDeadlines: boolean | undefined;
 
-  constructor(store: OrderedStore, observer: EngineObserver = {}, shard = 0) {
-    const prefixOfKind = (letter: string): string => kindPrefix(letter, shard);
-    const counters = new LargeCounters(store, prefixOfKind);
+  constructor(store: OrderedStore, observer: EngineObserver = {}) {
+    const counters = new LargeCounters(store);
     const decoder = new RecordDecoder(counters, (path) => observer.corrupt?.(path));
-    const records = recordsIn<never>(store, prefixOfKind('r'), {
+    const records = recordsIn<never>(store, kindPrefix('r'), {
       encode: (record) => {
         writeStoredRecord(writer.reset(), record);
         return store.isCopying === true ? writer.view() : writer.finish();
       },
       decode: (bytes, path) => decoder.decode(bytes, path, false) ?? decoder.refuse(path),
     });
-    const dots = new DotIndex(store, prefixOfKind);
-    super(records, dots, new StoredMap(store, prefixOfKind('g'), NOTHING), new HashedClock(), new HashedClock());
+    const dots = new DotIndex(store);
+    super(records, dots, new StoredMap(store, kindPrefix('g'), NOTHING), new HashedClock(), new HashedClock());
     this.store = store;
-    this.shard = shard;
     this.counters = counters;
     this.#observer = observer;
     this.#decoder = decoder;
@@ -163,17 +160,17 @@ export class Engine extends Records {
     this.#readRecords = records;
     this.wholeRows = records instanceof RowMap ? (records as RowMap) : undefined;
     this.#dotIndex = dots;
-    this.#expiries = new StoredMap(store, prefixOfKind('x'), NOTHING);
-    this.#empty = new StoredMap(store, prefixOfKind('e'), NOTHING);
-    this.#storedRecords = recordsIn<null>(store, prefixOfKind('r'), {
+    this.#expiries = new StoredMap(store, kindPrefix('x'), NOTHING);
+    this.#empty = new StoredMap(store, kindPrefix('e'), NOTHING);
+    this.#storedRecords = recordsIn<null>(store, kindPrefix('r'), {
       encode: () => NO_BYTES,
       decode: (bytes, path) => decoder.checked(bytes, path),
     });
-    this.#contexts = new RecordContexts(store, prefixOfKind, this.clock);
-    this.#recordsPrefix = prefixOfKind('r');
-    this.#earlier = new EarlierClocks(store, prefixOfKind('w'));
-    this.#storedClock = new StoredClock(store, prefixOfKind('c'), this.clock);
-    this.#storedWatermarks = new StoredClock(store, prefixOfKind('f'), this.watermarks);
+    this.#contexts = new RecordContexts(store, this.clock);
+    this.#recordsPrefix = kindPrefix('r');
+    this.#earlier = new EarlierClocks(store, kindPrefix('w'));
+    this.#storedClock = new StoredClock(store, kindPrefix('c'), this.clock);
+    this.#storedWatermarks = new StoredClock(store, kindPrefix('f'), this.watermarks);
   }
 
   override read(path: Path): StoredRecord {

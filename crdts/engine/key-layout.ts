@@ -1,7 +1,7 @@
 /**
  * The keys under which the engine stores a replica.
  *
- * Each key starts with a letter for its kind and a two-byte shard number, which is 0. A named space
+ * Each key starts with a letter for its kind and two zero bytes. A named space
  * puts a prefix before these keys (src/core/spaces/keys.ts). A *row* is a record as it is stored.
  *
  *     r path → row            records
@@ -29,8 +29,7 @@ export const PATHS_END: Path = '\xff';
 export const KEYS_END = '\u0100';
 
 /** Returns the start of the keys of one kind. */
-export const kindPrefix = (letter: string, shard: number): string =>
-  letter + String.fromCharCode(shard >> 8, shard & 0xff);
+export const kindPrefix = (letter: string): string => `${letter}\0\0`;
 
 /** The length of a `kindPrefix`. */
 const KIND_BYTES = 3;
@@ -68,7 +67,7 @@ const kindAt = (key: Key): number => (key[0] === 'S' ? COPY_PREFIX_BYTES : 0);
 
 /**
  * Returns the part of `key` that all records of its outermost map share, or undefined if it is in no map. Such a key is
- * `r shard "0" name 00 "m" …` (crdts/encoding/path.ts).
+ * `r 00 00 "0" name 00 "m" …` (crdts/encoding/path.ts).
  */
 export function mapKeyOf(key: Key): Key | undefined {
   const at = kindAt(key);

@@ -38,7 +38,7 @@ import {
 import type { OrderedStore } from '../ordered/store.ts';
 import { chainBegin, counterValue, partsOfMark, readMark, summaryOf, valueIgnoringSpans } from '../types/counter.ts';
 import { isUndoTombstone } from '../types/counter-undo.ts';
-import { pathOfCounterKey } from './key-layout.ts';
+import { pathOfCounterKey, kindPrefix } from './key-layout.ts';
 
 /** The first byte of a head. A plain row starts with 0, 1 or 2. */
 const HEAD = 3;
@@ -171,11 +171,10 @@ export class LargeCounters {
   readonly #rows: string;
   readonly #parts: string;
 
-  /** `prefixOfKind` returns the key prefix for a letter. */
-  constructor(store: OrderedStore, prefixOfKind: (letter: string) => string) {
+  constructor(store: OrderedStore) {
     this.#store = store;
-    this.#rows = prefixOfKind('r');
-    this.#parts = prefixOfKind('n');
+    this.#rows = kindPrefix('r');
+    this.#parts = kindPrefix('n');
   }
 
   /** Throws `Malformed`. */

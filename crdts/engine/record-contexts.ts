@@ -14,6 +14,7 @@ import type { CausalContext, StoredRecord, SentRecord } from '../records/record.
 import { SharedContexts } from './shared-contexts.ts';
 import type { OrderedStore } from '../ordered/store.ts';
 import type { WideContext } from './wide-context.ts';
+import { kindPrefix } from './key-layout.ts';
 
 export class RecordContexts {
   readonly #store: OrderedStore;
@@ -26,12 +27,12 @@ export class RecordContexts {
   #uncovered = new Clock();
   #isUncoveredChanged = false;
 
-  /** `prefixOfKind` returns the key prefix for a letter. `clock` is the engine's own, which changes in place. */
-  constructor(store: OrderedStore, prefixOfKind: (letter: string) => string, clock: Clock) {
+  /** `clock` is the engine's own, which changes in place. */
+  constructor(store: OrderedStore, clock: Clock) {
     this.#store = store;
     this.#clock = clock;
-    this.#unionKey = prefixOfKind('u');
-    this.#shared = new SharedContexts(store, prefixOfKind('s'));
+    this.#unionKey = kindPrefix('u');
+    this.#shared = new SharedContexts(store, kindPrefix('s'));
     const union = store.get(this.#unionKey);
     if (union !== undefined) {
       const reader = new Reader(union);

@@ -114,7 +114,7 @@ export class StoredMap<V> implements OrderedStore<V> {
  * Returns the smallest byte string after all keys that start with `prefix`. The prefix must contain a byte below 0xff.
  */
 export function endOfKeys(prefix: string): string {
-  // 0xff cannot be incremented, and a shard number may end in such bytes.
+  // 0xff cannot be incremented, and a prefix may end in such bytes.
   const raisable = prefix.replace(/\xff+$/, '');
   return raisable.slice(0, -1) + String.fromCharCode(raisable.charCodeAt(raisable.length - 1) + 1);
 }

@@ -43,7 +43,7 @@ export class NodeTable {
   readonly #nodeOfActor = new Map<Actor, string | null>();
 
   constructor(engine: Engine) {
-    const space = kindPrefix('a', engine.shard);
+    const space = kindPrefix('a');
     this.#engine = engine;
     this.#hashKey = `${space}\x00`;
     this.#memberPrefix = `${space}\x01`;

@@ -12,8 +12,8 @@ const BYTES = { encode: (bytes: Uint8Array): Uint8Array => bytes, decode: (bytes
 
 export type JournalMaps = readonly [items: StoredMap<Uint8Array>, byPath: StoredMap<Uint8Array>];
 
-export function journalMapsIn(store: OrderedStore, shard: number): JournalMaps {
-  const mapOf = (letter: string): StoredMap<Uint8Array> => new StoredMap(store, kindPrefix(letter, shard), BYTES);
+export function journalMapsIn(store: OrderedStore): JournalMaps {
+  const mapOf = (letter: string): StoredMap<Uint8Array> => new StoredMap(store, kindPrefix(letter), BYTES);
   return [mapOf('j'), mapOf('J')];
 }
 

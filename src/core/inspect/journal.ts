@@ -60,7 +60,7 @@ export interface JournalParts {
 }
 
 export const journalOf = ({ core: { engine }, journalBounds, now }: JournalParts): Journal =>
-  new Journal(engine.store, engine.shard, journalBounds, now().wallMs);
+  new Journal(engine.store, journalBounds, now().wallMs);
 
 export class Journal {
   readonly #items: StoredMap<Uint8Array>;
@@ -74,8 +74,8 @@ export class Journal {
   #gone: number;
 
   /** If `bounds` is null, the journal is read-only. `nowMs` is the start time if the journal is new. */
-  constructor(store: OrderedStore, shard: number, bounds: JournalBounds | null, nowMs: number) {
-    [this.#items, this.#byPath] = journalMapsIn(store, shard);
+  constructor(store: OrderedStore, bounds: JournalBounds | null, nowMs: number) {
+    [this.#items, this.#byPath] = journalMapsIn(store);
     this.#bounds = bounds;
     const [first, last] = [this.#edge(false), this.#edge(true)];
     this.#first = first?.number ?? 1;

@@ -12,7 +12,7 @@ import type { Path } from '../../../crdts/encoding/path.ts';
 import type { StoredRecord } from '../../../crdts/records/record.ts';
 import type { Key, OrderedStore, RangeOptions } from '../../../crdts/ordered/store.ts';
 import { isLegible } from './corruption.ts';
-import { isRecordKey, kindPrefix, pathOfRecordKey } from '../../../crdts/engine/key-layout.ts';
+import { isRecordKey, pathOfRecordKey } from '../../../crdts/engine/key-layout.ts';
 
 export interface ReadableRange {
   readonly start: Path;
@@ -88,14 +88,14 @@ function gapOf(error: unknown, from: Path, to: Path): Gap {
 }
 
 /** Returns the sorted paths in the gap, according to the readable part of the dot index. */
-function pathsIn({ store, shard }: Engine, { start, end }: Gap): Path[] {
+function pathsIn({ store }: Engine, { start, end }: Gap): Path[] {
   const readable: OrderedStore = {
     get: (key) => store.get(key),
     range: (from, to, options) => behindCorruption(store, from, to, options),
     put: (key, value) => store.put(key, value),
     delete: (key) => store.delete(key),
   };
-  const index = new DotIndex(readable, (letter) => kindPrefix(letter, shard));
+  const index = new DotIndex(readable);
   const paths = new Set<Path>();
   for (const [, path] of index.range('', '\u0100')) if (path >= start && path < end) paths.add(path);
   return [...paths].sort();

@@ -165,7 +165,6 @@ function whereIs(path: Path): Partial<VerifyFinding> {
 class Verification {
   readonly #store: Verifiable;
   readonly #engine: Engine;
-  readonly #prefixOfKind: (letter: string) => string;
   readonly #sum: Fingerprint;
   readonly #findings: Finding[] = [];
   readonly #counts: Partial<Record<Wrong, number>> = {};
@@ -187,7 +186,6 @@ class Verification {
   constructor(store: Verifiable, engine: Engine, hash: (bytes: Uint8Array) => Uint8Array) {
     this.#store = store;
     this.#engine = engine;
-    this.#prefixOfKind = (letter) => kindPrefix(letter, engine.shard);
     this.#sum = new Fingerprint(hash);
     this.#causalContext = engine.causalContext;
     this.#causalContext.addAll(engine.clock);
@@ -220,7 +218,7 @@ class Verification {
   *#readAll(): Generator<VerifyProgress, Uint8Array | null> {
     yield* this.#readRecords();
     yield* this.#readIndex(
-      () => new DotIndex(this.#store, this.#prefixOfKind).range('', KEYS_END),
+      () => new DotIndex(this.#store).range('', KEYS_END),
       this.#expected.dots,
       (key, path) => this.#checkDot(key, path),
     );
@@ -237,7 +235,7 @@ class Verification {
     this.#checkWatermarks();
     yield* this.#checkUnsaved();
     yield* this.#findUnknown();
-    const stored = this.#store.get(this.#prefixOfKind('k')) ?? null;
+    const stored = this.#store.get(kindPrefix('k')) ?? null;
     if (!this.#sum.equals(stored ?? new Uint8Array(16))) this.#found('fingerprint-differs', null);
     return stored;
   }
@@ -277,9 +275,9 @@ class Verification {
     if (corruption !== 'dot-twice') for (const entry of row.entries) this.#checkEntry(path, entry);
     const expires = expiryOf(row.entries);
     if (expires !== 0)
-      this.#expect('expiries', this.#prefixOfKind('x') + keyOfNumber(expires) + path, 'expiry-unindexed', path);
+      this.#expect('expiries', kindPrefix('x') + keyOfNumber(expires) + path, 'expiry-unindexed', path);
     if (row.causalContext === null) return;
-    if (row.entries.length === 0 && this.#store.get(this.#prefixOfKind('e') + path) === undefined)
+    if (row.entries.length === 0 && this.#store.get(kindPrefix('e') + path) === undefined)
       this.#found('empty-unindexed', path);
     if (typeof row.causalContext === 'number' && this.#accounted.has(row.causalContext)) return;
     const causalContext = this.#engine.ownCausalContextOf(row);
@@ -299,7 +297,7 @@ class Verification {
     if (isSeen && !isIndexed) this.#found('dot-unindexed', path, { actor, n });
     if (kind !== TOMBSTONE) return;
     this.#tombstones++;
-    this.#expect('tombstones', this.#prefixOfKind('g') + keyOfDot(actor, n), 'ghost-unindexed', path, { actor, n });
+    this.#expect('tombstones', kindPrefix('g') + keyOfDot(actor, n), 'ghost-unindexed', path, { actor, n });
   }
 
   #expect(index: keyof typeof NO_COUNTS, key: Key, otherwise: Wrong, path: Path, dot?: Dot): void {
@@ -318,7 +316,7 @@ class Verification {
   // ---------------------------------------------------------------- indexes
 
   *#keysOf(letter: string): Generator<readonly [Key, null]> {
-    const prefix = this.#prefixOfKind(letter);
+    const prefix = kindPrefix(letter);
     for (const [key] of this.#store.range(prefix, endOfKeys(prefix))) yield [key.slice(prefix.length), null];
   }
 
@@ -381,11 +379,11 @@ class Verification {
   }
 
   *#findUnknown(): Generator<VerifyProgress> {
-    const { [IDENTITY_KEY.charAt(0)]: _, ...ofShards } = KEY_SPACES;
+    const { [IDENTITY_KEY.charAt(0)]: _, ...kinds } = KEY_SPACES;
     // src/core/spaces/verify.ts checks the keys of spaces.
-    const known = Object.keys(ofShards)
+    const known = Object.keys(kinds)
       .toSorted()
-      .map((letter) => (SPACES_KINDS.includes(letter) ? letter : this.#prefixOfKind(letter)));
+      .map((letter) => (SPACES_KINDS.includes(letter) ? letter : kindPrefix(letter)));
     let from: Key = '';
     for (const prefix of [...known, KEYS_END]) {
       for (const [key] of this.#store.range(from, prefix)) {

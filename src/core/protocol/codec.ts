@@ -114,6 +114,20 @@ const CODES = {
   offer: 51,
 } as const satisfies Record<Message['type'], number>;
 
+/** The first item of most messages, and one item of a hello. It is always 0, and readers skip it. */
+const RESERVED = 0;
+const WITHOUT_RESERVED: ReadonlySet<Message['type']> = new Set([
+  'hello',
+  'offer',
+  'arrived',
+  'presence',
+  'linked',
+  'beat',
+  'part',
+  'part-ack',
+  'bye',
+]);
+
 export const MESSAGE_TYPES = Object.keys(CODES) as readonly Message['type'][];
 
 const TYPES = new Map<number, Message['type']>(MESSAGE_TYPES.map((type) => [CODES[type], type]));
@@ -126,7 +140,9 @@ export function encodeMessage(message: Message, number = 0): Uint8Array {
   return packr.pack(items);
 }
 
-function itemsOf(m: Message): unknown[] {
+const itemsOf = (m: Message): unknown[] => (WITHOUT_RESERVED.has(m.type) ? fieldsOf(m) : [RESERVED, ...fieldsOf(m)]);
+
+function fieldsOf(m: Message): unknown[] {
   switch (m.type) {
     case 'hello':
       return [
@@ -165,27 +181,26 @@ function itemsOf(m: Message): unknown[] {
         m.nonce,
         m.interests,
         m.wallMs,
-        m.shard,
+        RESERVED,
         m.clockHash,
         m.floorsHash,
       ];
     case 'ask':
-      return [m.shard, m.clock, m.floors, m.release === undefined ? m.retries : (m.retries ?? 0), m.release];
+      return [m.clock, m.floors, m.release === undefined ? m.retries : (m.retries ?? 0), m.release];
     case 'entries':
-      return [m.shard, m.clockBuckets, m.clock, m.floorsBuckets, m.floors, m.sketches];
+      return [m.clockBuckets, m.clock, m.floorsBuckets, m.floors, m.sketches];
     case 'offer':
       return [...itemsOf({ ...m.entries, sketches: m.entries.sketches ?? 0 }), ...itemsOf(m.ask)];
     case 'told':
-      return [m.shard, m.told];
+      return [m.told];
     case 'records':
-      return [m.shard, m.told, m.compressed ? NO_BYTES : m.records, m.compressed];
+      return [m.told, m.compressed ? NO_BYTES : m.records, m.compressed];
     case 'upload':
-      if (m.compressed === undefined) return [m.shard, m.told, m.acked, m.unsent, m.heads, m.records, m.awaitsAuthors];
-      return [m.shard, m.told, m.acked, m.unsent, m.heads, NO_BYTES, m.awaitsAuthors === true, m.compressed];
+      if (m.compressed === undefined) return [m.told, m.acked, m.unsent, m.heads, m.records, m.awaitsAuthors];
+      return [m.told, m.acked, m.unsent, m.heads, NO_BYTES, m.awaitsAuthors === true, m.compressed];
     case 'begin':
-      if (m.returned === undefined) return [m.shard, m.told, m.slow, m.acked, m.actors, m.awaitsAuthors];
+      if (m.returned === undefined) return [m.told, m.slow, m.acked, m.actors, m.awaitsAuthors];
       return [
-        m.shard,
         m.told,
         m.slow,
         m.acked,
@@ -196,18 +211,18 @@ function itemsOf(m: Message): unknown[] {
         m.returned.forgotten,
       ];
     case 'rights-notes':
-      return [m.shard, m.notes];
+      return [m.notes];
     case 'recovery':
     case 'given-up':
-      return [m.shard, m.window];
+      return [m.window];
     case 'returned':
-      return [m.shard, m.window, m.recordCount, m.isDone];
+      return [m.window, m.recordCount, m.isDone];
     case 'alive':
-      return [m.shard, m.scope, m.held, m.gone, m.clockHash];
+      return [m.scope, m.held, m.gone, m.clockHash];
     case 'complete':
-      return [m.shard, m.floors, m.bases];
+      return [m.floors, m.bases];
     case 'ack':
-      return [m.shard, m.upTo, m.told, m.refused];
+      return [m.upTo, m.told, m.refused];
     case 'arrived':
       return [m.upTo];
     case 'named':
@@ -217,50 +232,50 @@ function itemsOf(m: Message): unknown[] {
     case 'unsettled':
     case 'declined':
     case 'held':
-      return [m.shard, m.dots];
+      return [m.dots];
     case 'keeping':
-      return [m.shard, m.dots, m.isHidden];
+      return [m.dots, m.isHidden];
     case 'postponed':
-      return [m.shard, m.dots, m.members];
+      return [m.dots, m.members];
     case 'check':
-      return [m.shard, m.clockHash, m.fingerprint];
+      return [m.clockHash, m.fingerprint];
     case 'heard':
-      return [m.shard, m.told, m.heard];
+      return [m.told, m.heard];
     case 'horizon':
-      return [m.shard, m.told, m.rows];
+      return [m.told, m.rows];
     case 'buckets':
-      return [m.shard, m.sums, m.isAnswer];
+      return [m.sums, m.isAnswer];
     case 'copies':
-      return [m.shard, m.records];
+      return [m.records];
     case 'fetch':
-      return [m.shard, m.told, m.request, m.start, m.end, m.copies];
+      return [m.told, m.request, m.start, m.end, m.copies];
     case 'fetched':
-      return [m.shard, m.told, m.request, m.members];
+      return [m.told, m.request, m.members];
     case 'holds':
-      return [m.shard, m.dots, m.node];
+      return [m.dots, m.node];
     case 'alive-range':
-      return [m.shard, m.start, m.end, m.scope, m.held, m.seen];
+      return [m.start, m.end, m.scope, m.held, m.seen];
     case 'trace':
-      return [m.shard, m.dots, m.context];
+      return [m.dots, m.context];
     case 'presence':
       return [m.path, m.author, m.number, m.body];
     case 'seat':
-      return [m.shard, m.node, m.actor];
+      return [m.node, m.actor];
     case 'seat-left':
-      return [m.shard, m.node, m.actor, m.isFree];
+      return [m.node, m.actor, m.isFree];
     case 'linked':
       return [m.members];
     case 'want':
-      return [m.shard, m.request, m.path, m.total, m.sinceMs, m.origin, m.hops, m.isReserving];
+      return [m.request, m.path, m.total, m.sinceMs, m.origin, m.hops, m.isReserving];
     case 'gave':
-      return [m.shard, m.request, m.written, m.taken];
+      return [m.request, m.written, m.taken];
     case 'reclaim':
-      return [m.shard, m.request, m.holder];
+      return [m.request, m.holder];
     case 'consent':
-      return [m.shard, m.request, m.isReachable, m.isClaiming];
+      return [m.request, m.isReachable, m.isClaiming];
     case 'stopping':
     case 'staying':
-      return [m.shard];
+      return [];
     case 'beat':
       if (m.restMs !== undefined) return [m.wallMs, m.sent, m.suspects, m.restMs];
       return m.suspects.length === 0 ? [m.wallMs, m.sent] : [m.wallMs, m.sent, m.suspects];
@@ -316,6 +331,11 @@ class Items {
     const item = this.#items[this.#at++];
     if (!Number.isSafeInteger(item) || (item as number) < 0) throw malformed('message field is not a count');
     return item as number;
+  }
+
+  skipReserved(): this {
+    this.count();
+    return this;
   }
 
   bytes(length?: number): Uint8Array {
@@ -385,8 +405,7 @@ function readHello(items: Items): Hello {
     nonce: items.bytes(8),
     interests: items.bytesOrNull(),
     wallMs: items.count(),
-    shard: items.count(),
-    clockHash: items.bytes(8),
+    clockHash: items.skipReserved().bytes(8),
     floorsHash: items.bytes(8),
     ...(generation > 0 && { generation }),
     ...((flags & READS_GONE) !== 0 && { readsGone: true }),
@@ -415,13 +434,13 @@ function readHello(items: Items): Hello {
 }
 
 function read(type: Message['type'], items: Items): Message {
+  if (!WITHOUT_RESERVED.has(type)) items.skipReserved();
   switch (type) {
     case 'hello':
       return readHello(items);
     case 'ask':
       return {
         type,
-        shard: items.count(),
         clock: items.bytesOrNull(),
         floors: items.bytesOrNull(),
         ...(!items.isOver && { retries: items.count() }),
@@ -430,7 +449,6 @@ function read(type: Message['type'], items: Items): Message {
     case 'entries':
       return {
         type,
-        shard: items.count(),
         clockBuckets: items.bytesOrNull(),
         clock: items.bytes(),
         floorsBuckets: items.bytesOrNull(),
@@ -440,13 +458,12 @@ function read(type: Message['type'], items: Items): Message {
     case 'offer':
       return { type, entries: read('entries', items) as Entries, ask: read('ask', items) as Ask };
     case 'told':
-      return { type, shard: items.count(), told: items.bytes() };
+      return { type, told: items.bytes() };
     case 'records':
-      return { type, shard: items.count(), told: items.bytes(), records: items.bytes() };
+      return { type, told: items.bytes(), records: items.bytes() };
     case 'upload':
       return {
         type,
-        shard: items.count(),
         told: items.bytes(),
         acked: items.count(),
         unsent: items.bytes(),
@@ -458,7 +475,6 @@ function read(type: Message['type'], items: Items): Message {
     case 'begin':
       return {
         type,
-        shard: items.count(),
         told: items.bytes(),
         slow: items.flag(),
         acked: items.count(),
@@ -467,25 +483,24 @@ function read(type: Message['type'], items: Items): Message {
         ...(!items.isOver && { returned: { pending: items.bytes(), seen: items.bytes(), forgotten: items.bytes() } }),
       };
     case 'rights-notes':
-      return { type, shard: items.count(), notes: items.bytes() };
+      return { type, notes: items.bytes() };
     case 'recovery':
     case 'given-up':
-      return { type, shard: items.count(), window: items.bytes(8) };
+      return { type, window: items.bytes(8) };
     case 'returned':
-      return { type, shard: items.count(), window: items.bytes(8), recordCount: items.count(), isDone: items.flag() };
+      return { type, window: items.bytes(8), recordCount: items.count(), isDone: items.flag() };
     case 'alive':
       return {
         type,
-        shard: items.count(),
         scope: items.bytes(),
         held: items.bytes(),
         ...(!items.isOver && { gone: items.bytes() }),
         ...(!items.isOver && { clockHash: items.bytes(8) }),
       };
     case 'complete':
-      return { type, shard: items.count(), floors: items.bytes(), ...(!items.isOver && { bases: items.bytes() }) };
+      return { type, floors: items.bytes(), ...(!items.isOver && { bases: items.bytes() }) };
     case 'ack':
-      return { type, shard: items.count(), upTo: items.count(), told: items.bytes(), refused: items.flag() };
+      return { type, upTo: items.count(), told: items.bytes(), refused: items.flag() };
     case 'arrived':
       return { type, upTo: items.count() };
     case 'named':
@@ -495,25 +510,24 @@ function read(type: Message['type'], items: Items): Message {
     case 'unsettled':
     case 'declined':
     case 'held':
-      return { type, shard: items.count(), dots: items.bytes() };
+      return { type, dots: items.bytes() };
     case 'keeping':
-      return { type, shard: items.count(), dots: items.bytes(), isHidden: items.flag() };
+      return { type, dots: items.bytes(), isHidden: items.flag() };
     case 'postponed':
-      return { type, shard: items.count(), dots: items.bytes(), members: items.ids(LINKED_MAX) };
+      return { type, dots: items.bytes(), members: items.ids(LINKED_MAX) };
     case 'check':
-      return { type, shard: items.count(), clockHash: items.bytes(8), fingerprint: items.bytesOrEmpty(16) };
+      return { type, clockHash: items.bytes(8), fingerprint: items.bytesOrEmpty(16) };
     case 'heard':
-      return { type, shard: items.count(), told: items.bytes(), heard: items.bytes() };
+      return { type, told: items.bytes(), heard: items.bytes() };
     case 'horizon':
-      return { type, shard: items.count(), told: items.bytes(), rows: items.bytes() };
+      return { type, told: items.bytes(), rows: items.bytes() };
     case 'buckets':
-      return { type, shard: items.count(), sums: items.bytes(256 * 16), isAnswer: items.flag() };
+      return { type, sums: items.bytes(256 * 16), isAnswer: items.flag() };
     case 'copies':
-      return { type, shard: items.count(), records: items.bytes() };
+      return { type, records: items.bytes() };
     case 'fetch':
       return {
         type,
-        shard: items.count(),
         told: items.bytes(),
         request: items.count(),
         start: items.bytes(),
@@ -523,17 +537,15 @@ function read(type: Message['type'], items: Items): Message {
     case 'fetched':
       return {
         type,
-        shard: items.count(),
         told: items.bytes(),
         request: items.count(),
         ...(!items.isOver && { members: items.ids(LINKED_MAX) }),
       };
     case 'holds':
-      return { type, shard: items.count(), dots: items.bytes(), node: items.bytesOrEmpty(16) };
+      return { type, dots: items.bytes(), node: items.bytesOrEmpty(16) };
     case 'alive-range':
       return {
         type,
-        shard: items.count(),
         start: items.bytes(),
         end: items.bytes(),
         scope: items.bytes(),
@@ -543,7 +555,6 @@ function read(type: Message['type'], items: Items): Message {
     case 'trace':
       return {
         type,
-        shard: items.count(),
         dots: items.bytesUpTo(TRACE_DOTS_BYTES_MAX),
         context: items.bytesUpTo(TRACE_CONTEXT_BYTES_MAX),
       };
@@ -556,11 +567,10 @@ function read(type: Message['type'], items: Items): Message {
         body: items.bytesUpTo(PRESENCE_BYTES_MAX),
       };
     case 'seat':
-      return { type, shard: items.count(), node: items.bytes(16), actor: items.bytesOrEmpty(8) };
+      return { type, node: items.bytes(16), actor: items.bytesOrEmpty(8) };
     case 'seat-left':
       return {
         type,
-        shard: items.count(),
         node: items.bytes(16),
         actor: items.bytes(8),
         isFree: items.flag(),
@@ -570,7 +580,6 @@ function read(type: Message['type'], items: Items): Message {
     case 'want':
       return {
         type,
-        shard: items.count(),
         request: items.count(),
         path: items.bytesUpTo(PATH_BYTES_MAX),
         total: items.count(),
@@ -580,20 +589,19 @@ function read(type: Message['type'], items: Items): Message {
         isReserving: items.flag(),
       };
     case 'gave':
-      return { type, shard: items.count(), request: items.count(), written: items.count(), taken: items.count() };
+      return { type, request: items.count(), written: items.count(), taken: items.count() };
     case 'reclaim':
-      return { type, shard: items.count(), request: items.count(), holder: items.text(2 * NODE_ID_BYTES) };
+      return { type, request: items.count(), holder: items.text(2 * NODE_ID_BYTES) };
     case 'consent':
       return {
         type,
-        shard: items.count(),
         request: items.count(),
         isReachable: items.flag(),
         isClaiming: items.flag(),
       };
     case 'stopping':
     case 'staying':
-      return { type, shard: items.count() };
+      return { type };
     case 'beat':
       return {
         type,

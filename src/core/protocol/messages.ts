@@ -13,7 +13,6 @@ import type { PresenceUpdate, Role } from './terms.ts';
  *   connection.
  * - Fields whose names start with `floors` refer to the GC watermarks: per actor, the highest dot whose tombstone may
  *   have been dropped (src/core/sync/tombstones/watermarks.ts).
- * - `shard` is in every message about data. It is always 0: a named space syncs over its own channel or connection.
  */
 
 /** The protocol versions that this build supports. Only incompatible changes get a new number. */
@@ -73,7 +72,6 @@ export interface Hello {
   /** The encoded key prefixes of a leaf, or null if the sender holds everything. */
   readonly interests: Uint8Array | null;
   readonly wallMs: number;
-  readonly shard: number;
   /** 8 bytes each. If the hashes are equal, the clocks need not be compared. */
   readonly clockHash: Uint8Array;
   readonly floorsHash: Uint8Array;
@@ -135,7 +133,6 @@ export const GENERATION_MAX = 63;
 /** Requests the peer's clock or GC watermarks, because the hashes differ. */
 export interface Ask {
   readonly type: 'ask';
-  readonly shard: number;
   /**
    * Null requests nothing, and empty requests everything. A tally (crdts/causality/clock-sketch.ts) requests a sketch. Otherwise
    * it holds a hash per bucket of actors, and requests the buckets that differ.
@@ -151,7 +148,6 @@ export interface Ask {
 /** The reply to `ask`: the requested entries, and a bitmap of the buckets they fill (empty for all). */
 export interface Entries {
   readonly type: 'entries';
-  readonly shard: number;
   readonly clockBuckets: Uint8Array | null;
   readonly clock: Uint8Array;
   readonly floorsBuckets: Uint8Array | null;
@@ -173,7 +169,6 @@ export interface Offer {
 /** Advertises the dots that the sender's clock has gained. */
 export interface Told {
   readonly type: 'told';
-  readonly shard: number;
   readonly told: Uint8Array;
 }
 
@@ -183,7 +178,6 @@ export interface Told {
  */
 export interface Records {
   readonly type: 'records';
-  readonly shard: number;
   readonly told: Uint8Array;
   readonly records: Uint8Array;
   /** From a member: sent in place of `records` (compression.ts). Decoding restores them, and sets `Frame.isCompressed`. */
@@ -193,7 +187,6 @@ export interface Records {
 /** A leaf's own writes, as whole batches in the order of writing (src/core/sync/upload/format.ts). */
 export interface Upload {
   readonly type: 'upload';
-  readonly shard: number;
   readonly told: Uint8Array;
   /** The last sequence number that the leaf had seen acknowledged. If a later message was refused, so is this one. */
   readonly acked: number;
@@ -210,7 +203,6 @@ export interface Upload {
 /** Starts an anti-entropy round. Its target is the sender's clock as advertised with this message. */
 export interface Begin {
   readonly type: 'begin';
-  readonly shard: number;
   readonly told: Uint8Array;
   /**
    * True for a full anti-entropy round: the receiver's clock is below the sender's GC watermark, so `alive` precedes
@@ -240,7 +232,6 @@ export interface Begin {
  */
 export interface Alive {
   readonly type: 'alive';
-  readonly shard: number;
   readonly scope: Uint8Array;
   readonly held: Uint8Array;
   /** Sent only by members, and only to peers whose hello has `readsGone`. */
@@ -258,7 +249,6 @@ export interface Alive {
  */
 export interface Complete {
   readonly type: 'complete';
-  readonly shard: number;
   readonly floors: Uint8Array;
   /** From a member: the bases whose markers the round delivers (src/core/sync/clocks/clock-bases.ts). */
   readonly bases?: Uint8Array;
@@ -267,7 +257,6 @@ export interface Complete {
 /** All messages up to number `upTo` are durable on the sender. This implicitly acknowledges their dots and targets. */
 export interface Ack {
   readonly type: 'ack';
-  readonly shard: number;
   readonly upTo: number;
   readonly told: Uint8Array;
   /** True if one of the messages was rejected. The open round, if any, cannot complete. */
@@ -289,7 +278,6 @@ export interface Arrived {
  */
 export interface Named {
   readonly type: 'named';
-  readonly shard: number;
   readonly dots: Uint8Array;
 }
 
@@ -299,7 +287,6 @@ export interface Named {
  */
 export interface Check {
   readonly type: 'check';
-  readonly shard: number;
   readonly clockHash: Uint8Array;
   readonly fingerprint: Uint8Array;
 }
@@ -310,7 +297,6 @@ export interface Check {
  */
 export interface Heard {
   readonly type: 'heard';
-  readonly shard: number;
   readonly told: Uint8Array;
   readonly heard: Uint8Array;
 }
@@ -321,27 +307,23 @@ export interface Heard {
  */
 export interface AskStable {
   readonly type: 'ask-stable';
-  readonly shard: number;
   readonly dots: Uint8Array;
 }
 
 export interface Stable {
   readonly type: 'stable';
-  readonly shard: number;
   readonly dots: Uint8Array;
 }
 
 /** From a member to a leaf: a write was refused. The leaf has the notice and the compensating writes once it has `dots`. */
 export interface RefusalAhead {
   readonly type: 'refusal';
-  readonly shard: number;
   readonly dots: Uint8Array;
 }
 
 /** From a member to a leaf: the batch with `dots` has no validation result yet, so send it again. It waits for `members`, if any. */
 export interface Postponed {
   readonly type: 'postponed';
-  readonly shard: number;
   readonly dots: Uint8Array;
   readonly members: Uint8Array;
 }
@@ -349,7 +331,6 @@ export interface Postponed {
 /** From a member to a leaf that awaits authors: it has not stored `dots`. They are empty if it has only ignored a removal. */
 export interface Declined {
   readonly type: 'declined';
-  readonly shard: number;
   readonly dots: Uint8Array;
 }
 
@@ -359,7 +340,6 @@ export interface Declined {
  */
 export interface Keeping {
   readonly type: 'keeping';
-  readonly shard: number;
   readonly dots: Uint8Array;
   /** The leaf has lost the right to all that data. */
   readonly isHidden: boolean;
@@ -368,28 +348,24 @@ export interface Keeping {
 /** From a member to a leaf that has sent `keeping`: it has neither stored nor reverted `dots`. No round on this link completes them. */
 export interface Held {
   readonly type: 'held';
-  readonly shard: number;
   readonly dots: Uint8Array;
 }
 
 /** From a member to a leaf, before its `ask`: the operator has declined the recovery window with this id, of 8 bytes. */
 export interface GivenUp {
   readonly type: 'given-up';
-  readonly shard: number;
   readonly window: Uint8Array;
 }
 
 /** Sealed notes of changed rights (src/core/replica/recovery/rights-notes.ts). A member hands them out, and a leaf returns them. */
 export interface RightsNotes {
   readonly type: 'rights-notes';
-  readonly shard: number;
   readonly notes: Uint8Array;
 }
 
 /** From a member to a leaf, before its `ask`: this recovery window admits the leaf. */
 export interface Recovery {
   readonly type: 'recovery';
-  readonly shard: number;
   /** The window's id: 8 bytes. */
   readonly window: Uint8Array;
 }
@@ -397,7 +373,6 @@ export interface Recovery {
 /** From a leaf: it has returned so many records to this window. Without `isDone`, some of its named spaces are left. */
 export interface Returned {
   readonly type: 'returned';
-  readonly shard: number;
   readonly window: Uint8Array;
   readonly recordCount: number;
   readonly isDone: boolean;
@@ -406,7 +381,6 @@ export interface Returned {
 /** From a member to a leaf: its clock has `dots`, but a notice about them may be on its way. Replaces the last one. */
 export interface Unsettled {
   readonly type: 'unsettled';
-  readonly shard: number;
   readonly dots: Uint8Array;
 }
 
@@ -416,7 +390,6 @@ export interface Unsettled {
  */
 export interface Fetch {
   readonly type: 'fetch';
-  readonly shard: number;
   readonly told: Uint8Array;
   /** A request id chosen by the sender. */
   readonly request: number;
@@ -432,7 +405,6 @@ export interface Fetch {
  */
 export interface Fetched {
   readonly type: 'fetched';
-  readonly shard: number;
   readonly told: Uint8Array;
   readonly request: number;
   /** In the second reply to a `fetch` with `copies`: the ids of the members whose records the reply includes. */
@@ -445,7 +417,6 @@ export interface Fetched {
  */
 export interface Holds {
   readonly type: 'holds';
-  readonly shard: number;
   readonly dots: Uint8Array;
   readonly node: Uint8Array;
 }
@@ -457,7 +428,6 @@ export interface Holds {
  */
 export interface AliveRange {
   readonly type: 'alive-range';
-  readonly shard: number;
   readonly start: Uint8Array;
   readonly end: Uint8Array;
   readonly scope: Uint8Array;
@@ -471,7 +441,6 @@ export interface AliveRange {
  */
 export interface Buckets {
   readonly type: 'buckets';
-  readonly shard: number;
   readonly sums: Uint8Array;
   /** True in a reply to the peer's buckets, which needs no further reply. */
   readonly isAnswer: boolean;
@@ -480,14 +449,12 @@ export interface Buckets {
 /** The records of a bucket that differs. The receiver copies what it lacks, regardless of the clocks. */
 export interface RepairRecords {
   readonly type: 'copies';
-  readonly shard: number;
   readonly records: Uint8Array;
 }
 
 /** These events of the sender belong to a trace, and their records follow. Sent to members for traced writes. */
 export interface Trace {
   readonly type: 'trace';
-  readonly shard: number;
   readonly dots: Uint8Array;
   /** 1–64 bytes for the receiver's platform layer, which identify the trace and the parent span. */
   readonly context: Uint8Array;
@@ -503,7 +470,6 @@ export interface Presence extends PresenceUpdate {
  */
 export interface WriterId {
   readonly type: 'seat';
-  readonly shard: number;
   readonly node: Uint8Array;
   readonly actor: Uint8Array;
 }
@@ -514,7 +480,6 @@ export interface WriterId {
  */
 export interface WriterIdLeft {
   readonly type: 'seat-left';
-  readonly shard: number;
   readonly node: Uint8Array;
   readonly actor: Uint8Array;
   readonly isFree: boolean;
@@ -532,7 +497,6 @@ export interface Linked {
 /** Asks for a share of a stock (src/core/replica/stock/escrow-requests.ts). */
 export interface Want {
   readonly type: 'want';
-  readonly shard: number;
   readonly request: number;
   /** The path of the map that holds the stock. */
   readonly path: Uint8Array;
@@ -550,7 +514,6 @@ export interface Want {
 /** The sender has given all that it will for a `want`. Its ledger has these sums of its own lines, and of all takes. */
 export interface Gave {
   readonly type: 'gave';
-  readonly shard: number;
   readonly request: number;
   readonly written: number;
   readonly taken: number;
@@ -559,7 +522,6 @@ export interface Gave {
 /** Between members: the sender wants to take over the shares of this holder (src/core/replica/stock/reclaims.ts). */
 export interface Reclaim {
   readonly type: 'reclaim';
-  readonly shard: number;
   readonly request: number;
   readonly holder: string;
 }
@@ -567,7 +529,6 @@ export interface Reclaim {
 /** The reply to `reclaim`. Either flag is an objection: the sender reaches the holder, or is reclaiming from it too. */
 export interface Consent {
   readonly type: 'consent';
-  readonly shard: number;
   readonly request: number;
   readonly isReachable: boolean;
   readonly isClaiming: boolean;
@@ -576,19 +537,16 @@ export interface Consent {
 /** The sending member is about to close, and may hand over its shares. It must be given none that it has not asked for. */
 export interface Stopping {
   readonly type: 'stopping';
-  readonly shard: number;
 }
 
 /** A member's reply to `stopping`: it is running, sees no other member missing, and takes the shares. */
 export interface Staying {
   readonly type: 'staying';
-  readonly shard: number;
 }
 
 /** Between members: up to when the sender has each member's data, as of its clock advertised with this message. */
 export interface HorizonRows {
   readonly type: 'horizon';
-  readonly shard: number;
   readonly told: Uint8Array;
   /** See src/core/replica/members/horizon-rows.ts. */
   readonly rows: Uint8Array;

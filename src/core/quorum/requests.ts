@@ -200,13 +200,13 @@ export class Requests {
 
   /** On a leaf with too few links: asks who else has the pending writes. It asks once per commit at most. */
   askForCopies(durable: number, { monoMs }: Now): void {
-    const { engine, memberLinks } = this.#core;
+    const { memberLinks } = this.#core;
     const { dots, required } = this.#wanted;
     if (this.#writes.size === 0 || required <= memberLinks.size || monoMs < this.#askMs || durable < this.#askedBatch)
       return;
     this.#askMs = monoMs + ASK_MS;
     this.#askedBatch = this.#core.batch();
-    const question = { type: 'holds', shard: engine.shard, dots: encodeClock(dots), node: NO_BYTES } as const;
+    const question = { type: 'holds', dots: encodeClock(dots), node: NO_BYTES } as const;
     for (const link of memberLinks) if (link.isReady) link.send(question, this.#askedBatch);
   }
 
@@ -470,11 +470,7 @@ export class Requests {
       const start = bytesOf(pending.range.start);
       const end = bytesOf(pending.range.end);
       const advertised = link.takeUnadvertised(now.monoMs);
-      const { shard } = this.#core.engine;
-      link.send(
-        { type: 'fetch', shard, told: advertised, request: pending.id, start, end, copies },
-        this.#core.batch(),
-      );
+      link.send({ type: 'fetch', told: advertised, request: pending.id, start, end, copies }, this.#core.batch());
       this.#core.count('read: member asked');
     }
   }

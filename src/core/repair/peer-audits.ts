@@ -93,10 +93,9 @@ export class PeerAudits implements Audits {
   #compare(buckets: readonly Fingerprint[]): void {
     const sums = new Uint8Array(PATH_BUCKETS * FINGERPRINT_BYTES);
     buckets.forEach((bucket, i) => sums.set(bucket.bytes(), i * FINGERPRINT_BYTES));
-    const { shard } = this.#core.engine;
     for (const [link, { sums: theirs, isAnswerWanted }] of this.#peers) {
       if (!link.isReady) continue;
-      if (isAnswerWanted) link.send({ type: 'buckets', shard, sums, isAnswer: theirs !== null }, this.#core.batch());
+      if (isAnswerWanted) link.send({ type: 'buckets', sums, isAnswer: theirs !== null }, this.#core.batch());
       // The comparison runs again when the peer's sums arrive.
       if (theirs === null) continue;
       const differing = buckets.flatMap((bucket, i) =>

@@ -350,7 +350,7 @@ export class MemberRole implements RoleHooks {
     if (this.#core.isSilent()) return;
     const dots = new Clock();
     for (const { actor, n } of written) dots.add(actor, n, n);
-    const message = { type: 'trace', shard: this.#core.engine.shard, dots: encodeClock(dots), context } as const;
+    const message = { type: 'trace', dots: encodeClock(dots), context } as const;
     for (const { link, traces } of this.#parts.links.awake) {
       if (link.isReady && link.info?.role === 'member' && traces?.maySend()) link.send(message, this.#core.batch());
     }

@@ -437,7 +437,7 @@ export class Replica implements ReplicaCore {
 
   clearJournal(): void {
     const { engine, roleHooks } = this.#parts;
-    if (roleHooks.journal === null) eraseJournal(journalMapsIn(engine.store, engine.shard));
+    if (roleHooks.journal === null) eraseJournal(journalMapsIn(engine.store));
     else roleHooks.journal.clear();
   }
 

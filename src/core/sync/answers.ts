@@ -161,7 +161,6 @@ export class Answers {
     this.#core.count('read: answered with what is alive');
     this.#outbox.send({
       type: 'alive-range',
-      shard: this.#core.engine.shard,
       start: bytesOf(start),
       end: bytesOf(end),
       scope: encodeClock(scope),
@@ -175,9 +174,8 @@ export class Answers {
     this.#link.queue.answered(answer.bytes);
     if (answer.request === null) return;
     const advertised = this.#link.takeUnadvertised(nowMs);
-    const { shard } = this.#core.engine;
     const { request, members } = answer;
-    this.#link.send({ type: 'fetched', shard, told: advertised, request, members }, this.#core.batch());
+    this.#link.send({ type: 'fetched', told: advertised, request, members }, this.#core.batch());
     this.#core.count('read: answered');
   }
 }

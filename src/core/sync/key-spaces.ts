@@ -33,5 +33,5 @@ export const KEY_SPACES: Readonly<Record<string, string>> = {
   P: "the directory's indexes, the holder lists, the settings of spaces, and the name of a leaf's space",
 };
 
-/** The kinds that hold spaces (src/core/spaces/keys.ts). Their keys have no shard number. */
+/** The kinds that hold spaces (src/core/spaces/keys.ts). Their keys have no zero bytes after the letter. */
 export const SPACES_KINDS: readonly string[] = ['D', 'P', 'S'];

@@ -344,11 +344,11 @@ export class Link {
    * Acknowledges all messages up to `upTo` once `batch` is durable. `refused` means that message `upTo` was refused in
    * whole or in part.
    */
-  acknowledge(shard: number, upTo: number, refused: boolean, batch: number): void {
+  acknowledge(upTo: number, refused: boolean, batch: number): void {
     // A parked leaf that heard of unrelated dots would need a round to complete them.
     const advertised = this.parking === null ? this.unadvertised : new Clock();
-    if (advertised.intervalCount + this.queue.ackIntervalCount > ACK_INTERVALS_MAX) this.advertise(shard, batch);
-    if (this.queue.addAck(shard, upTo, refused, this.taken, advertised, batch)) this.parking?.queued(this);
+    if (advertised.intervalCount + this.queue.ackIntervalCount > ACK_INTERVALS_MAX) this.advertise(batch);
+    if (this.queue.addAck(upTo, refused, this.taken, advertised, batch)) this.parking?.queued(this);
     advertised.clear();
     if (this.parking === null) this.mayHaveChanges = false;
   }
@@ -390,9 +390,9 @@ export class Link {
   }
 
   /** Advertises the unadvertised dots to the peer, if there are any. */
-  advertise(shard: number, batch: number, nowMs = this.advertisedMs): void {
+  advertise(batch: number, nowMs = this.advertisedMs): void {
     this.parking?.wake(this);
-    if (!this.unadvertised.isEmpty) this.send({ type: 'told', shard, told: this.takeUnadvertised(nowMs) }, batch);
+    if (!this.unadvertised.isEmpty) this.send({ type: 'told', told: this.takeUnadvertised(nowMs) }, batch);
   }
 
   /** Returns the unadvertised dots, encoded, and marks them as advertised. */

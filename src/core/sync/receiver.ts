@@ -444,7 +444,7 @@ export class Receiver {
     const unaccounted = this.#unaccounted(round);
     if (!unaccounted.isEmpty) {
       this.#core.count('round: dots named');
-      this.#link.send({ type: 'named', shard: engine.shard, dots: encodeClock(unaccounted) }, this.#core.batch());
+      this.#link.send({ type: 'named', dots: encodeClock(unaccounted) }, this.#core.batch());
       return this.#acknowledge(false);
     }
     this.#round = null;
@@ -525,7 +525,7 @@ export class Receiver {
 
   #acknowledge(refused: boolean): void {
     if (this.gate) return this.gate.acknowledge(this.#number, refused);
-    this.#link.acknowledge(this.#core.engine.shard, this.#number, refused, this.#core.batch());
+    this.#link.acknowledge(this.#number, refused, this.#core.batch());
   }
 }
 

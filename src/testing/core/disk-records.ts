@@ -5,6 +5,8 @@
  * stored form of one record, and not an item of a collection.
  */
 import { DotIndex } from '../../../crdts/engine/dot-index.ts';
+import { kindPrefix } from '../../../crdts/engine/key-layout.ts';
+import { endOfKeys } from '../../../crdts/ordered/stored-map.ts';
 import { Engine } from '../../../crdts/engine/engine.ts';
 import { EMPTY_RECORD, expiryOf, type StoredRecord, TOMBSTONE } from '../../../crdts/records/record.ts';
 import { verify } from '../../core/inspect/verify.ts';
@@ -12,20 +14,18 @@ import { rowIn, type SimulatedDisk } from './disk.ts';
 import { cheapHash } from '../kit/random.ts';
 import { type DotId, idOf, type SimulatedEvent } from './event.ts';
 
-export const SHARD_BYTES = 2;
-export const ROWS = `r${'\0'.repeat(SHARD_BYTES)}`;
-export const ROWS_END = `r${'\0'.repeat(SHARD_BYTES - 1)}\x01`;
-export const TOMBSTONES = `g${'\0'.repeat(SHARD_BYTES)}`;
-const TOMBSTONES_END = `g${'\0'.repeat(SHARD_BYTES - 1)}\x01`;
-export const FINGERPRINT = `k${'\0'.repeat(SHARD_BYTES)}`;
+export const ROWS = kindPrefix('r');
+export const ROWS_END = endOfKeys(kindPrefix('r'));
+export const TOMBSTONES = kindPrefix('g');
+const TOMBSTONES_END = endOfKeys(kindPrefix('g'));
+export const FINGERPRINT = kindPrefix('k');
 export const ROW_SPACE = 'r'.charCodeAt(0);
 export const TOMBSTONE_INDEX = 'g'.charCodeAt(0);
 
 /** The bytes of a garbled row. */
 export const GARBAGE = Uint8Array.of(0xff);
 
-export const dotIndexOn = (disk: SimulatedDisk): DotIndex =>
-  new DotIndex(disk, (letter) => letter + '\0'.repeat(SHARD_BYTES));
+export const dotIndexOn = (disk: SimulatedDisk): DotIndex => new DotIndex(disk);
 
 /** Returns the findings of `verify` for a disk. */
 export function findingsOn(disk: SimulatedDisk): string[] {

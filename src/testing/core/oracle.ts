@@ -22,7 +22,7 @@ import { NODES } from '../../core/cluster/node-record.ts';
 import type { SimulatedDisk } from './disk.ts';
 import { failure } from '../kit/failure.ts';
 import { isPathHeld } from './operations.ts';
-import { isOn, isSame, ROW_SPACE, rowOf, ROWS, ROWS_END, SHARD_BYTES, TOMBSTONE_INDEX } from './disk-records.ts';
+import { isOn, isSame, ROW_SPACE, rowOf, ROWS, ROWS_END, TOMBSTONE_INDEX, TOMBSTONES } from './disk-records.ts';
 import { type DotId, dotId, dotOf, idOf, type ProcessRun, type SimulatedEvent } from './event.ts';
 import { countingOf, type Expected, expectedOf } from './expected.ts';
 import { Losses } from './losses.ts';
@@ -130,7 +130,7 @@ export class Oracle {
   /** A tombstone leaves a record because an event replaced it or because the replica pruned it. Reports the latter. */
   #gone(run: ProcessRun, disk: SimulatedDisk, key: string): void {
     if (key.charCodeAt(0) !== TOMBSTONE_INDEX || this.onDrop === undefined) return;
-    const event = this.#events.get(key.slice(1 + SHARD_BYTES));
+    const event = this.#events.get(key.slice(TOMBSTONES.length));
     if (event === undefined) return;
     const before = rowOf(disk.before(ROWS + event.path));
     const after = rowOf(disk.get(ROWS + event.path));

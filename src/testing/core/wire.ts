@@ -13,7 +13,7 @@ export function describeMessage(bytes: Uint8Array, oracle: Oracle): string {
   if (message === null) return `${bytes.length} undecodable bytes`;
   const parts: string[] = [number === 0 ? message.type : `#${number} ${message.type}`];
   for (const [name, value] of Object.entries(message)) {
-    if (name === 'type' || name === 'shard') continue;
+    if (name === 'type') continue;
     if (message.type === 'upload' && name === 'heads') continue;
     if (message.type === 'hello' && !['name', 'role'].includes(name)) continue;
     parts.push(`${name} ${describeField(message, name, value, oracle)}`);

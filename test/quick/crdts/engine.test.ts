@@ -1,7 +1,7 @@
 /**
  * The engine: records, indexes and clock together, under pushes, rounds and restarts.
  *
- * Three engines share one store, under shard numbers whose key prefixes are easy to confuse. A model tracks the events
+ * Three engines exchange records. A model tracks the events
  * that each engine knows for each path, and derives the expected record from them.
  */
 import fc from 'fast-check';
@@ -23,6 +23,7 @@ import {
 } from '../../../crdts/records/record.ts';
 import { Records } from '../../../crdts/records/records.ts';
 import { SortedMap } from '../../../crdts/ordered/sorted-map.ts';
+import { kindPrefix } from '../../../crdts/engine/key-layout.ts';
 import { endOfKeys } from '../../../crdts/ordered/stored-map.ts';
 import { encodeValue } from '../../../crdts/types/register.ts';
 import { actorOf, ACTORS, clocks, codeOf } from '../../support/arbitraries.ts';
@@ -34,7 +35,7 @@ const LONG_MS = 60_000;
 
 const PATHS = ['a', 'b', 'b\0', 'c', 'd', '\uffff'].map((key) => typed(keyPrefix(key), 'register'));
 const ALL: readonly [string, string] = ['', '\u007f'];
-const SHARDS = [254, 255, 256];
+const PEER_COUNT = 3;
 const body = encodeValue('payload');
 
 /** Replaces all it saw; or, like a counter, its own actor's dots alone; or leaves a ghost. */
@@ -57,9 +58,9 @@ const liveNames = (row: StoredRecord): string[] =>
     .sort();
 const dotNames = (clock: Clock): string[] => [...dotsOf(clock)].map(nameOf).sort();
 
-/** All that the store holds in one space of a shard: what is behind the prefix, and the value. */
+/** All that the store holds under one kind of key: what is behind the prefix, and the value. */
 function space(engine: Engine, letter: string): Map<string, Uint8Array> {
-  const prefix = letter + String.fromCharCode(engine.shard >> 8, engine.shard & 0xff);
+  const prefix = kindPrefix(letter);
   const found = [...engine.store.range(prefix, endOfKeys(prefix))];
   return new Map(found.map(([key, value]) => [key.slice(prefix.length), value]));
 }
@@ -139,7 +140,7 @@ type Step =
   | { type: 'lose'; round: number }
   | { type: 'restart'; at: number };
 
-const who = fc.nat(SHARDS.length - 1);
+const who = fc.nat(PEER_COUNT - 1);
 const steps: fc.Arbitrary<Step[]> = fc.array(
   fc.oneof(
     {
@@ -178,7 +179,6 @@ const steps: fc.Arbitrary<Step[]> = fc.array(
 );
 
 class Cluster {
-  readonly store = new StrictStore();
   readonly peers: Peer[];
   readonly events = new Map<string, Event>();
   rounds: Round[] = [];
@@ -186,14 +186,14 @@ class Cluster {
   #time = 0;
 
   constructor() {
-    this.peers = SHARDS.map((shard) => ({
-      engine: this.#open(shard),
+    this.peers = Array.from({ length: PEER_COUNT }, () => ({
+      engine: this.#open(new StrictStore()),
       known: new Map(PATHS.map((path) => [path, new Set<string>()])),
     }));
   }
 
-  #open(shard: number): Engine {
-    const engine = new Engine(this.store, {}, shard);
+  #open(store: Engine['store']): Engine {
+    const engine = new Engine(store);
     engine.begin(actorOf(++this.#actorCount));
     return engine;
   }
@@ -273,7 +273,7 @@ class Cluster {
     this.rounds = this.rounds.filter(({ from, to }) => from !== peer && to !== peer);
     peer.engine.closeBatch();
     const before = remembered(peer.engine);
-    peer.engine = this.#open(peer.engine.shard);
+    peer.engine = this.#open(peer.engine.store);
     expect(remembered(peer.engine), 'after a restart').toEqual(before);
   }
 
@@ -605,7 +605,7 @@ describe('the methods of an engine', { timeout: LONG_MS }, () => {
           expect([...engine.records(...ALL)].map(([at, { entries }]) => [at, entries.map(nameOf)])).toEqual(rowsBefore);
           checkIndexes(engine);
           engine.closeBatch();
-          expect(remembered(new Engine(engine.store, {}, engine.shard))).toEqual(remembered(engine));
+          expect(remembered(new Engine(engine.store))).toEqual(remembered(engine));
         }
       }),
       { numRuns: 100 },

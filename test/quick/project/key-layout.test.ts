@@ -9,9 +9,8 @@ import { expect, test } from 'vitest';
 
 const repository = fileURLToPath(new URL('../../..', import.meta.url));
 
-/** Encoding a shard number, spelling a key of the engine or the fingerprint, and testing a key's first letter. */
-const LAYOUT =
-  /shard >> 8|['`][rnidgxescfuwkp]\\0\\0|\b(key|first)(\[0\] [!=]== '[a-zA-Z]'|\.startsWith\('[a-zA-Z]'\))/;
+/** Spelling a key of the engine or the fingerprint, and testing a key's first letter. */
+const LAYOUT = /['`][rnidgxescfuwkp]\\0\\0|\b(key|first)(\[0\] [!=]== '[a-zA-Z]'|\.startsWith\('[a-zA-Z]'\))/;
 
 test('no other file builds or parses the start of a key of the engine', () => {
   const found = ['crdts', 'src']

@@ -31,7 +31,7 @@ function filled(head: (writer: Writer) => void, piece: readonly number[]): Uint8
 }
 
 function records(head: (writer: Writer) => void, piece: readonly number[]): Message {
-  return { type: 'records', shard: 0, told: NONE, records: filled(head, piece) };
+  return { type: 'records', told: NONE, records: filled(head, piece) };
 }
 
 function gaps(count: number): Uint8Array {
@@ -65,11 +65,10 @@ const MESSAGES: Readonly<Record<string, () => Message>> = {
       },
       [2, 0],
     ),
-  'the largest clock': () => ({ type: 'told', shard: 0, told: gaps(CLOCK_BYTES_MAX / 2 - 20) }),
-  'a larger clock': () => ({ type: 'told', shard: 0, told: new Uint8Array(CLOCK_BYTES_MAX + 1) }),
+  'the largest clock': () => ({ type: 'told', told: gaps(CLOCK_BYTES_MAX / 2 - 20) }),
+  'a larger clock': () => ({ type: 'told', told: new Uint8Array(CLOCK_BYTES_MAX + 1) }),
   'many actors of a round': () => ({
     type: 'begin',
-    shard: 0,
     told: NONE,
     slow: false,
     acked: 0,

@@ -69,7 +69,7 @@ export class Flood {
   send(records: readonly SentRecord[], told = new Clock()): void {
     const writer = new Writer();
     writeRecords(writer, records);
-    this.peer.say({ type: 'records', shard: 0, told: encodeClock(told), records: writer.finish() });
+    this.peer.say({ type: 'records', told: encodeClock(told), records: writer.finish() });
   }
 
   /** Lets time pass, and keeps the peer's link open. */

@@ -60,7 +60,6 @@ export class ScriptedPeer {
       nonce: HASH,
       interests: null,
       wallMs: this.#world.now().wallMs,
-      shard: 0,
       clockHash: HASH,
       floorsHash: HASH,
       isLone: false,
@@ -71,9 +70,8 @@ export class ScriptedPeer {
   /** Sends its hello and its clock (default: empty). Both sides may then send data. */
   ready(clock: Uint8Array = NONE): this {
     this.hello();
-    this.say({ type: 'ask', shard: 0, clock: NONE, floors: NONE });
-    if (this.#isAsked)
-      this.say({ type: 'entries', shard: 0, clockBuckets: NONE, clock, floorsBuckets: NONE, floors: NONE });
+    this.say({ type: 'ask', clock: NONE, floors: NONE });
+    if (this.#isAsked) this.say({ type: 'entries', clockBuckets: NONE, clock, floorsBuckets: NONE, floors: NONE });
     return this;
   }
 

@@ -99,8 +99,7 @@ export class Contents {
 
   /** The key of the stored fingerprint. Other code reads it as `FINGERPRINT_KEY` (key-layout.ts). */
   get #key(): Key {
-    const { shard } = this.#core.engine;
-    return kindPrefix('k', shard);
+    return kindPrefix('k');
   }
 
   /**
@@ -146,7 +145,6 @@ export class Contents {
     const { engine } = this.#core;
     const check: Check = {
       type: 'check',
-      shard: engine.shard,
       clockHash: hashBytes(engine.clock),
       fingerprint: this.comparison?.maySend(link, hasRound) ? this.fingerprint : new Uint8Array(0),
     };

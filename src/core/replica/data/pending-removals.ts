@@ -43,8 +43,8 @@ export class PendingRemovals {
 
   constructor(engine: Engine) {
     this.#engine = engine;
-    const { store, shard } = engine;
-    this.#keys = kindPrefix('p', shard);
+    const { store } = engine;
+    this.#keys = kindPrefix('p');
     for (const [key, value] of store.range(this.#keys, endOfKeys(this.#keys))) {
       this.#lastId = numberOfKey(key.slice(this.#keys.length));
       this.#byId.set(this.#lastId, decodeRemoval(value));

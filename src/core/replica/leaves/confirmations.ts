@@ -76,7 +76,7 @@ export class Confirmations {
     const isSame = poll?.links.length === links.length && poll.links.every((each) => links.includes(each));
     if (!isSame || !poll?.record.equals(record)) poll = this.#begin(link, node, links, nowMs);
     if (poll?.unansweredCount !== 0 || !engine.clock.contains(poll.awaited)) return true;
-    link.send({ type: 'stable', shard: engine.shard, dots: encodeClock(poll.record) }, this.#core.batch());
+    link.send({ type: 'stable', dots: encodeClock(poll.record) }, this.#core.batch());
     return true;
   }
 
@@ -106,12 +106,11 @@ export class Confirmations {
     const poll = { record: this.#recordOf(node), links, unansweredCount: links.length, awaited: new Clock() };
     this.#polls.set(leaf, poll);
     this.#fence(node, leaf);
-    const { shard } = this.#core.engine;
     const [start, end] = [bytesOf(pathOfNode(node)), bytesOf(`${pathOfNode(node)}\0`)];
     const request = this.#request++;
     for (const link of links) {
       this.#openOn(link).set(request, poll);
-      link.send({ type: 'fetch', shard, told: link.takeUnadvertised(nowMs), request, start, end }, this.#core.batch());
+      link.send({ type: 'fetch', told: link.takeUnadvertised(nowMs), request, start, end }, this.#core.batch());
     }
     return poll;
   }

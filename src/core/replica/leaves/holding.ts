@@ -41,7 +41,7 @@ import type { Link } from '../../sync/link.ts';
 import type { History } from '../../sync/upload/history.ts';
 import { FINAL, LACKING, UNCHECKED, Withholding } from '../outcomes/withholding.ts';
 import { HiddenRecords } from './hidden-records.ts';
-import { keyIn, savedIn } from './saved-holding.ts';
+import { HOLDING_KEY, savedIn } from './saved-holding.ts';
 
 /** Prefixes per leaf. Every record is checked against each of them, here and on members. */
 export const PREFIXES_MAX = 100;
@@ -128,7 +128,7 @@ export class Holding {
     const isLeaving = this.#leaving !== undefined;
     const saved = [this.#wanted, this.#leaving ?? null, isLeaving];
     if (this.#asked !== undefined) saved.push(this.#asked);
-    engine.store.put(keyIn(engine), encodeValue(saved as Value));
+    engine.store.put(HOLDING_KEY, encodeValue(saved as Value));
     this.#parts.touched();
   }
 

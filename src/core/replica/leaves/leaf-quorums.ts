@@ -82,7 +82,7 @@ export class LeafQuorums {
     if (count === reported.get(node)) return;
     if (held.contains(dots)) reported.delete(node);
     else reported.set(node, count);
-    link.send({ type: 'holds', shard: core.engine.shard, dots: encodeClock(held), node: unhex(node) }, 0);
+    link.send({ type: 'holds', dots: encodeClock(held), node: unhex(node) }, 0);
   }
 
   // ---------------------------------------------------------------- reads

@@ -132,8 +132,7 @@ export class OwnWriterId {
   }
 
   #send(link: Link, { node, actor }: WriterId): void {
-    const { shard } = this.#core.engine;
-    link.send({ type: 'seat', shard, node: unhex(node), actor: fromByteString(actor) }, this.#core.batch());
+    link.send({ type: 'seat', node: unhex(node), actor: fromByteString(actor) }, this.#core.batch());
   }
 
   #returnOffered(): void {
@@ -144,9 +143,8 @@ export class OwnWriterId {
 
   #return({ node, actor }: WriterId, link: Link): void {
     if (!link.isReady) return;
-    const { shard } = this.#core.engine;
     const writerId = { node: unhex(node), actor: fromByteString(actor), isFree: this.#parts.isEphemeral };
-    link.advertise(shard, this.#core.batch());
-    link.send({ type: 'seat-left', shard, ...writerId }, this.#core.batch());
+    link.advertise(this.#core.batch());
+    link.send({ type: 'seat-left', ...writerId }, this.#core.batch());
   }
 }

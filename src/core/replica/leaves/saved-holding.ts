@@ -5,13 +5,13 @@ import type { Key } from '../../../../crdts/ordered/store.ts';
 import { decodeValue } from '../../../../crdts/types/register.ts';
 import type { Prefixes } from '../../cluster/prefixes.ts';
 
-export const keyIn = ({ shard }: Engine): Key => kindPrefix('h', shard);
+export const HOLDING_KEY: Key = kindPrefix('h');
 
 /** The stored form. Other releases read it, so the positions must not change. */
 type Saved = [wanted?: Prefixes, leaving?: Prefixes, isLeaving?: boolean, asked?: Prefixes];
 
 export function savedIn(engine: Engine): Saved {
-  const stored = engine.store.get(keyIn(engine));
+  const stored = engine.store.get(HOLDING_KEY);
   return stored === undefined ? [] : (decodeValue(stored) as Saved);
 }
 

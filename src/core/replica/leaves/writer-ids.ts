@@ -151,10 +151,9 @@ export class WriterIds {
     this.#asking.delete(link);
     this.#offered.set(link, writerId);
     const [node, actor] = [unhex(writerId.node), fromByteString(writerId.actor)];
-    const { shard } = this.#core.engine;
     // ⚑ whole-seat
-    link.advertise(shard, this.#core.batch());
-    link.send({ type: 'seat', shard, node, actor }, this.#core.batch());
+    link.advertise(this.#core.batch());
+    link.send({ type: 'seat', node, actor }, this.#core.batch());
     this.#core.count('seat: given');
   }
 

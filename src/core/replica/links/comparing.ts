@@ -142,7 +142,6 @@ export class Comparing {
     const retries = link.info === null ? Math.max(0, ...this.#retries.values()) : this.#retries.get(link.info.node);
     return {
       type: 'ask',
-      shard: engine.shard,
       clock: wanted.clock ? digestOf(engine.clock, readsSketches) : null,
       floors: wanted.watermarks ? digestOf(engine.watermarks, readsSketches) : null,
       ...(retries ? { retries } : {}),
@@ -189,7 +188,6 @@ export class Comparing {
     if (watermarks !== null) link.unadvertisedWatermarks.clear();
     return {
       type: 'entries',
-      shard: this.#core.engine.shard,
       clockBuckets: clock?.buckets ?? null,
       clock: clock?.bytes ?? NO_BYTES,
       floorsBuckets: watermarks?.buckets ?? null,
@@ -257,7 +255,7 @@ export class Comparing {
   /** Advertises new dots on a ready link when that is due. */
   tick(link: Link, { monoMs }: Now): void {
     if (monoMs < this.nextMs(link)) return;
-    link.advertise(this.#core.engine.shard, this.#core.batch(), monoMs);
+    link.advertise(this.#core.batch(), monoMs);
   }
 
   nextMs(link: Link): number {

@@ -104,9 +104,8 @@ export class Heartbeats {
 
   /** Asks a member to keep this leaf's clock up to date for the next few heartbeats (parking.ts). */
   askForClock(link: Link): void {
-    const { shard } = this.#core.engine;
     if (link.isReady && link.heartbeat.mayRest)
-      link.send({ type: 'told', shard, told: new Uint8Array(0) }, this.#core.batch());
+      link.send({ type: 'told', told: new Uint8Array(0) }, this.#core.batch());
   }
 
   /** Handles the peer's heartbeat. */

@@ -2,7 +2,7 @@
  * Opens and closes links. Each node sends a `hello` as soon as the connection opens, and nothing else until the peer's
  * `hello` arrives, except for a leaf's `offer` (comparing.ts). Depending on what the peer's `hello` says, the node accepts the link or closes it with a `bye`:
  *
- *     hello ─▶ incompatible: other version, cluster or shard, two leaves, or a removed node ─▶ bye
+ *     hello ─▶ incompatible: other version or cluster, two leaves, or a removed node ─▶ bye
  *           ─▶ names a different node or role than the peer authenticated as ─▶ bye
  *           ─▶ comes from this very process ─▶ bye
  *           ─▶ has this node's id, so it runs on a copy of its directory ─▶ bye; one of the two takes a new id
@@ -143,7 +143,6 @@ export class HelloExchange {
       nonce: bytesOf(nonce),
       interests: reach.held === null ? null : encodeInterests(reach.held),
       wallMs: Math.max(0, Math.floor(wallMs)),
-      shard: engine.shard,
       ...comparing.hashes(),
       isLone: introduction.isLone,
       ...(introduction.generation > 0 && { generation: introduction.generation }),
@@ -255,7 +254,7 @@ export class HelloExchange {
   }
 
   #incompatibilityOf(hello: Hello): Refusal | null {
-    const { engine, role } = this.#core;
+    const { role } = this.#core;
     if (hello.versionMin > VERSION_MAX || hello.versionMax < VERSION_MIN) {
       return [
         'VersionMismatch',
@@ -264,7 +263,6 @@ export class HelloExchange {
     }
     if (hello.role === 'leaf' && role === 'leaf')
       return ['LeafToLeaf', 'Leaves sync only with members. Join a member.'];
-    if (hello.shard !== engine.shard) return ['ShardUnknown', `This node holds no shard ${hello.shard}.`];
     return null;
   }
 

@@ -141,7 +141,7 @@ export class Parking implements ParkingHooks {
     const shared = link.unadvertised.minus(link.peer.behind);
     if (shared.isEmpty) return;
     link.unadvertised.removeAll(shared);
-    link.send({ type: 'told', shard: this.#core.engine.shard, told: encodeClock(shared) }, this.#core.batch());
+    link.send({ type: 'told', told: encodeClock(shared) }, this.#core.batch());
   }
 
   isCurrent(link: Link): boolean {

@@ -210,7 +210,7 @@ export class Horizon {
   }
 
   #send(links: readonly Link[], seenAs: SeenAs, nodes: Iterable<string> = this.#rows.keys()): void {
-    const { engine, identity } = this.#core;
+    const { identity } = this.#core;
     const readers = links.filter(({ isReady, info }) => isReady && info?.readsHorizon === true);
     if (readers.length === 0 || this.#core.isSilent()) return;
     const own: Row = { heardMs: this.#wallMs, ackMs: this.heardMs, seenMs: this.#wallMs, seenAs };
@@ -218,7 +218,7 @@ export class Horizon {
     const rows = encodeRows(new Map([[identity.node, own], ...others.filter(([, row]) => row.seenMs > 0)]));
     for (const link of readers) {
       const told = link.takeUnadvertised(this.#parts.now().monoMs);
-      link.send({ type: 'horizon', shard: engine.shard, told, rows }, this.#core.batch());
+      link.send({ type: 'horizon', told, rows }, this.#core.batch());
     }
   }
 

@@ -36,10 +36,7 @@ export class TableFetch {
     for (const prefix of TABLE) {
       const advertised = link.takeUnadvertised(nowMs);
       const [start, end] = [bytesOf(prefix), bytesOf(endOfPrefix(prefix))];
-      link.send(
-        { type: 'fetch', shard: core.engine.shard, told: advertised, request: TABLE_REQUEST, start, end },
-        core.batch(),
-      );
+      link.send({ type: 'fetch', told: advertised, request: TABLE_REQUEST, start, end }, core.batch());
     }
     core.count('members: table asked for');
   }

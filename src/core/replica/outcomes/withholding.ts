@@ -205,7 +205,7 @@ export class Withholding {
       if (mayReturn) this.check(link, LACKING);
       this.#askMs = nowMs + (mayReturn && !link.peer.hasAll(this.#saved) ? WINDOW_ASK_MS : ASK_MS);
       dots.addAll(this.#saved);
-      link.send({ type: 'ask-stable', shard: engine.shard, dots: encodeClock(dots) }, this.#core.batch());
+      link.send({ type: 'ask-stable', dots: encodeClock(dots) }, this.#core.batch());
     }
   }
 

@@ -73,12 +73,12 @@ export class CarriedNotes {
 
   /** Call when a member's clock is known. */
   ready(link: Link): void {
-    const { store, shard } = this.#core.engine;
+    const { store } = this.#core.engine;
     const start = NOTES + keyOfNumber(Math.floor(this.#wallMs()) - REVOCATION_MS);
     for (const [key] of [...store.range(NOTES, start)]) store.delete(key);
     const notes = Array.from(store.range(start, endOfKeys(NOTES)), ([, value]) => Uint8Array.from(value))
       .flatMap((value) => readChecksummed(value, readNote) ?? [])
       .filter(({ actor, n }) => !link.peer.has(actor, n));
-    if (notes.length > 0) link.send({ type: 'rights-notes', shard, notes: encodeNotes(notes) }, this.#core.batch());
+    if (notes.length > 0) link.send({ type: 'rights-notes', notes: encodeNotes(notes) }, this.#core.batch());
   }
 }

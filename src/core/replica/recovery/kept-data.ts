@@ -95,7 +95,7 @@ export class KeptData {
   }
 
   #tell(link: Link): void {
-    const { store, shard } = this.#core.engine;
+    const { store } = this.#core.engine;
     // A recovery window takes back all that is not hidden.
     const shown = link.window === null ? this.#sample(link, this.#searches.get(link) as Search) : new Clock();
     const isHidden = shown.isEmpty;
@@ -104,7 +104,7 @@ export class KeptData {
     if (dots.equals(link.keeps ?? new Clock())) return;
     link.keeps = dots.isEmpty ? null : dots;
     link.keepsOnlyHidden = isHidden;
-    link.send({ type: 'keeping', shard, dots: encodeClock(dots), isHidden }, this.#core.batch());
+    link.send({ type: 'keeping', dots: encodeClock(dots), isHidden }, this.#core.batch());
   }
 
   #sample(link: Link, { lost, unsearched }: Search): Clock {

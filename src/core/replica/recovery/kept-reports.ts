@@ -73,7 +73,7 @@ export class KeptReports {
       core.log('warn', 'a device has saved data that the cluster lacks; run "hearsay recovery status"', { ...attempt });
     if (link.keeps !== null && link.info?.keepsLost === true) {
       const { keeps, keepsOnlyHidden: isHidden } = link;
-      link.send({ type: 'keeping', shard: core.engine.shard, dots: encodeClock(keeps), isHidden }, core.batch());
+      link.send({ type: 'keeping', dots: encodeClock(keeps), isHidden }, core.batch());
     }
     if (core.space) return core.space.deviceKeeps(attempt, isKeeping);
     const edit = editOfList(core.engine, attempt, isKeeping, now().wallMs);

@@ -135,10 +135,9 @@ export class Recovery {
     const node = link.info?.node ?? '';
     const { engine } = this.#core;
     const current = this.#current;
-    if (current?.outcome === 'declined')
-      link.send({ type: 'given-up', shard: engine.shard, window: unhex(current.id) }, this.#core.batch());
+    if (current?.outcome === 'declined') link.send({ type: 'given-up', window: unhex(current.id) }, this.#core.batch());
     if (window === null) return this.#allowUploads(link);
-    link.send({ type: 'recovery', shard: engine.shard, window: unhex(window.id) }, this.#core.batch());
+    link.send({ type: 'recovery', window: unhex(window.id) }, this.#core.batch());
     if (link.info?.returns !== true && returnOf(engine, window.id, node) === null) this.#forwarding.add(link);
     else this.#allowUploads(link);
   }
@@ -332,13 +331,12 @@ export class Recovery {
    */
   #tellOfDead(link: Link): void {
     const { rights, info, peer } = link;
-    const { shard } = this.#core.engine;
     const nothing = encodeClock(new Clock());
     for (const { prefixes, dots } of this.#deadDots.among(peer.ahead))
       for (const prefix of bothOf(prefixes, info?.interests ?? null) ?? ['']) {
         if (rights?.isTrustedFor(prefix) !== false) continue;
         const range = { start: fromByteString(prefix), end: fromByteString(endOfPrefix(prefix)) };
-        const list = { type: 'alive-range', shard, ...range, scope: encodeClock(dots) } as const;
+        const list = { type: 'alive-range', ...range, scope: encodeClock(dots) } as const;
         link.send({ ...list, held: nothing, seen: nothing }, this.#core.batch(), true);
       }
   }

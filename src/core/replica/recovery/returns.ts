@@ -193,9 +193,8 @@ export class Returns implements Returning {
     const { isDone, recordCount } = this.ofSpaces(window);
     if (this.#reported.get(link) === isDone) return;
     this.#reported.set(link, isDone);
-    const { shard } = this.#core.engine;
     const report = { window: unhex(window), recordCount: own + recordCount, isDone };
-    link.send({ type: 'returned', shard, ...report }, this.#core.batch());
+    link.send({ type: 'returned', ...report }, this.#core.batch());
   }
 
   #reconnect(): void {

@@ -112,8 +112,7 @@ export class RightsNotes {
 
   #send(link: Link, notes: readonly Note[]): void {
     const { core } = this.#parts;
-    if (notes.length > 0)
-      link.send({ type: 'rights-notes', shard: core.engine.shard, notes: encodeNotes(notes) }, core.batch());
+    if (notes.length > 0) link.send({ type: 'rights-notes', notes: encodeNotes(notes) }, core.batch());
   }
 
   // ---------------------------------------------------------------- taking back

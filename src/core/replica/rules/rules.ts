@@ -121,8 +121,7 @@ export class Rules {
       write,
       wallMs,
       linksTo,
-      announce: (link, dots) =>
-        link.send({ type: 'refusal', shard: engine.shard, dots: encodeClock(dots) }, core.batch()),
+      announce: (link, dots) => link.send({ type: 'refusal', dots: encodeClock(dots) }, core.batch()),
     });
     const barriers = new DocumentBarriers(core, write, wallMs);
     const needsRestores = rules.some((rule) => rule.needsRestores);

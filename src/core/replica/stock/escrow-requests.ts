@@ -206,7 +206,6 @@ export class EscrowRequests {
   #sendGave({ link, rpcNumber }: Requester, { written, taken }: Sums): void {
     this.#shares.send(link, {
       type: 'gave',
-      shard: this.#shares.core.engine.shard,
       request: rpcNumber,
       written,
       taken,

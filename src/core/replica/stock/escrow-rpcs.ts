@@ -71,8 +71,7 @@ export class EscrowRpcs {
     const total = clamped(givenSoFar + BigInt(amount));
     const path = fromByteString(map);
     const origin = unhex(purpose.origin);
-    const { shard } = shares.core.engine;
-    shares.send(link, { type: 'want', shard, request: number, path, total, sinceMs, origin, hops, isReserving });
+    shares.send(link, { type: 'want', request: number, path, total, sinceMs, origin, hops, isReserving });
     shares.core.count('stock: want sent');
     const rpc = { link, hops, number, sentMs: nowMs };
     this.#byNumber.set(number, rpc);

@@ -121,12 +121,10 @@ export class Reclaims {
    */
   asked(link: Link, { request, holder: shareholder }: Reclaim): void {
     const { core } = this.#shares;
-    const { shard } = core.engine;
     const isClaiming = typeof this.#claims.get(shareholder)?.state === 'string';
-    link.advertise(shard, core.batch());
+    link.advertise(core.batch());
     this.#shares.send(link, {
       type: 'consent',
-      shard,
       request,
       isReachable: this.#isReachable(shareholder),
       isClaiming,
@@ -164,7 +162,7 @@ export class Reclaims {
       const link = shares.linkTo(node);
       if (link === undefined || asked.get(node) === link) continue;
       asked.set(node, link);
-      shares.send(link, { type: 'reclaim', shard: engine.shard, request, holder: shareholder });
+      shares.send(link, { type: 'reclaim', request, holder: shareholder });
     }
     const isOverdue = nowMs >= claim.deadlineMs;
     const isAnswered = missing.length === 0 || (shareholder === TURN && isOverdue);

@@ -75,7 +75,7 @@ export class Stopping {
   ready(link: Link): void {
     const shares = this.#shares;
     if (!shares.isStopping || link.info?.keepsStocks !== true) return;
-    shares.send(link, { type: 'stopping', shard: shares.core.engine.shard });
+    shares.send(link, { type: 'stopping' });
   }
 
   /** Handles a member's `staying`. The last answer starts the review of all stocks, which gives the shares away. */
@@ -112,7 +112,7 @@ export class Stopping {
   answer(link: Link): void {
     const shares = this.#shares;
     if (!shares.isResident || !this.#allStayBut(nodeOf(link))) return;
-    shares.send(link, { type: 'staying', shard: shares.core.engine.shard });
+    shares.send(link, { type: 'staying' });
   }
 
   // ---------------------------------------------------------------- who stays

@@ -21,8 +21,8 @@
  * between them. A member passes bases on with the round that delivers their markers, as differences from its own clock.
  * A hash of each base guards against a wrong difference.
  *
- *     c shard 2 number → entry     the log
- *     c shard 3 …                  the dots gained since the last entry (stored-clock.ts)
+ *     c 00 00 2 number → entry     the log
+ *     c 00 00 3 …                  the dots gained since the last entry (stored-clock.ts)
  *
  * The log is thinned out with age, so it grows no faster than the clock.
  */
@@ -84,7 +84,7 @@ export class ClockBases {
 
   /** Only reads from the store. */
   constructor(engine: Engine) {
-    const space = kindPrefix('c', engine.shard);
+    const space = kindPrefix('c');
     this.#engine = engine;
     this.#prefix = `${space}\x02`;
     this.#tail = new StoredClock(engine.store, `${space}\x03`, new Clock());

@@ -223,7 +223,7 @@ export class Outbox {
     const compressed = mayCompress ? core.compress({ records: sent, bytes, starts }, this.#link) : undefined;
     const told = this.#link.takeUnadvertised(nowMs);
     this.sendDots(
-      { type: 'records', shard: core.engine.shard, told, records: bytes, compressed },
+      { type: 'records', told, records: bytes, compressed },
       this.#dotsGivenBy(records),
       reason === 'push',
       nowMs,
@@ -247,7 +247,7 @@ export class Outbox {
   /** Sends records that the peer must copy regardless of the clocks, after a consistency guard alarm. */
   sendCopies(records: readonly SentRecord[]): void {
     writeRecords(writer.reset(), records);
-    this.send({ type: 'copies', shard: this.#core.engine.shard, records: writer.view() });
+    this.send({ type: 'copies', records: writer.view() });
   }
 
   /** Sends a data message. Once the peer acknowledges it, the peer's clock contains `target`. */

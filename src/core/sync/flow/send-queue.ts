@@ -69,7 +69,6 @@ interface Acknowledgement {
   readonly number: number;
   /** The value of `Link.taken` when it was queued. */
   taken: number;
-  readonly shard: number;
   upTo: number;
   readonly told: Clock;
   readonly refused: boolean;
@@ -141,7 +140,7 @@ export class SendQueue {
   }
 
   /** Queues an acknowledgement, with a copy of `told`. Returns false if it was merged into the previous one. */
-  addAck(shard: number, upTo: number, refused: boolean, taken: number, told: Clock, batch: number): boolean {
+  addAck(upTo: number, refused: boolean, taken: number, told: Clock, batch: number): boolean {
     const last = this.#queue.at(-1);
     const ack = last?.batch === batch ? last.ack : null;
     if (ack !== null && !ack.refused && !refused) {
@@ -151,7 +150,7 @@ export class SendQueue {
       return false;
     }
     const number = ++this.#queuedCount;
-    const acknowledgement = { number, taken, shard, upTo, told: told.clone(), refused };
+    const acknowledgement = { number, taken, upTo, told: told.clone(), refused };
     this.#enqueue({ bytes: null, ack: acknowledgement, batch, number, dataBytes: 0 });
     return true;
   }

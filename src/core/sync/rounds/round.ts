@@ -106,7 +106,6 @@ export function beginRound(core: Core, roundPeer: RoundPeer, target: Clock, chan
   core.count('round: begun');
   outbox.send({
     type: 'begin',
-    shard: engine.shard,
     told: link.takeUnadvertised(now.monoMs),
     slow: isSlow,
     acked: outbox.acked,
@@ -475,13 +474,12 @@ export class Round {
   }
 
   #sendAlive(scope: Clock, held: Clock): void {
-    const { shard } = this.#core.engine;
     held.addAll(this.#spared.intersect(scope));
     const replaced = this.#confirmed?.replacedDots;
     if (replaced !== undefined) held.addAll(replaced.intersect(scope));
     if (this.#sendRelative(scope, held)) return;
     const gone = this.#sendsGone ? this.#core.packGone(scope, held) : null;
-    const header = { type: 'alive', shard, scope: encodeClock(scope) } as const;
+    const header = { type: 'alive', scope: encodeClock(scope) } as const;
     this.#outbox.send(gone === null ? { ...header, held: encodeClock(held) } : { ...header, held: NO_BYTES, gone });
   }
 
@@ -499,7 +497,6 @@ export class Round {
     this.#core.count('round: relative scope');
     this.#outbox.send({
       type: 'alive',
-      shard: this.#core.engine.shard,
       scope: encodeClock(except),
       held: gone === null ? encodeClock(held) : NO_BYTES,
       gone: gone ?? NO_BYTES,
@@ -511,9 +508,8 @@ export class Round {
   // ---------------------------------------------------------------- completing
 
   #complete(): void {
-    const { shard } = this.#core.engine;
     const bases = this.#core.packBases(this.#link, this.target);
-    const complete = { type: 'complete', shard, floors: this.#link.takeUnadvertisedWatermarks() } as const;
+    const complete = { type: 'complete', floors: this.#link.takeUnadvertisedWatermarks() } as const;
     this.#outbox.send(bases === undefined ? complete : { ...complete, bases }, this.target);
   }
 

@@ -247,10 +247,9 @@ export class ActorHearing implements Hearing {
     }
     this.#unreported.clear();
     const heard = writer.finish();
-    const { shard } = this.#core.engine;
     for (const link of this.#core.links.values()) {
       if (!link.isReady || link.info?.role !== 'member' || !link.isEitherWatching) continue;
-      link.send({ type: 'heard', shard, told: link.takeUnadvertised(now.monoMs), heard }, this.#core.batch());
+      link.send({ type: 'heard', told: link.takeUnadvertised(now.monoMs), heard }, this.#core.batch());
     }
   }
 

@@ -96,8 +96,7 @@ export class StableTombstones implements Collector {
       this.#questions.set(link, asked);
       const dots = new Clock();
       for (const { actor, n } of marks) if (asked.add(actor, n)) dots.add(actor, n);
-      if (!dots.isEmpty)
-        link.send({ type: 'ask-stable', shard: this.#core.engine.shard, dots: encodeClock(dots) }, this.#core.batch());
+      if (!dots.isEmpty) link.send({ type: 'ask-stable', dots: encodeClock(dots) }, this.#core.batch());
     }
   }
 
@@ -124,8 +123,7 @@ export class StableTombstones implements Collector {
       if (this.#core.engine.clock.has(dot.actor, dot.n) && isKnownTo(others, dot) && !this.#isKept(dot))
         stable.add(dot.actor, dot.n);
     }
-    if (!stable.isEmpty)
-      link.send({ type: 'stable', shard: this.#core.engine.shard, dots: encodeClock(stable) }, this.#core.batch());
+    if (!stable.isEmpty) link.send({ type: 'stable', dots: encodeClock(stable) }, this.#core.batch());
   }
 
   /**

@@ -276,7 +276,7 @@ export class Tombstones {
     for (const { actor, n } of tombstones) dots.add(actor, n);
     for (const link of this.#core.memberLinks) {
       if (!link.isReady) continue;
-      link.send({ type: 'ask-stable', shard: this.#core.engine.shard, dots: encodeClock(dots) }, this.#core.batch());
+      link.send({ type: 'ask-stable', dots: encodeClock(dots) }, this.#core.batch());
       return;
     }
   }

@@ -106,6 +106,6 @@ export function receiveUpload(parts: UploadParts, message: Upload): boolean {
  */
 export function sendPostponed(core: Core, link: Link, events: Clock, members: readonly string[] = []): false {
   const fields = { dots: encodeClock(events), members: writeIds(members, LINKED_MAX) };
-  if (link.info?.keepsRefusals) link.send({ type: 'postponed', shard: core.engine.shard, ...fields }, core.batch());
+  if (link.info?.keepsRefusals) link.send({ type: 'postponed', ...fields }, core.batch());
   return false;
 }

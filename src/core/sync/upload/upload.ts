@@ -347,7 +347,6 @@ export class Upload {
     const [first] = writer.batches as [Batch];
     const head = {
       type: 'upload',
-      shard: this.#core.engine.shard,
       told: this.#link.takeUnadvertised(nowMs),
       acked: this.#outbox.acked,
       unsent: encodeClock(this.#uploads.history.runs.allFrom({ actor: first.actor, n: first.from })),

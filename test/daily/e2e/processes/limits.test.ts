@@ -108,7 +108,7 @@ describe('data queued for leaves that do not read', () => {
     const dots = new Clock();
     dots.add(actor, 1, 2);
     for (let i = 0; i < 10_000 && member.closed.length === 0; i++)
-      leaves[0]?.say({ type: 'ask-stable', shard: 0, dots: encodeClock(dots) });
+      leaves[0]?.say({ type: 'ask-stable', dots: encodeClock(dots) });
     expect(member.closed).toEqual(['TooSlow']);
   });
 
@@ -118,7 +118,7 @@ describe('data queued for leaves that do not read', () => {
     const longest = new Uint8Array(1_025).fill(97);
     const ask = (leaf: ScriptedPeer, count: number): void => {
       for (let i = 0; i < count; i++)
-        leaf.saySoon({ type: 'fetch', shard: 0, told: NONE, request: i, start: longest, end: longest });
+        leaf.saySoon({ type: 'fetch', told: NONE, request: i, start: longest, end: longest });
       world.settle();
     };
     ask(first, 19_000);

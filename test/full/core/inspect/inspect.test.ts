@@ -598,7 +598,7 @@ describe('the journal', () => {
         const noted: string[] = [];
         let n = 0;
         for (const [{ entries, bytes }, values] of runs) {
-          const journal = new Journal(store, 0, { entries, bytes }, 1);
+          const journal = new Journal(store, { entries, bytes }, 1);
           for (const [key, size] of values) {
             const path = `${keyPrefix(`k${key}`)}r`;
             const body = encodeValue(`${++n}${'v'.repeat(size)}`);
@@ -608,7 +608,7 @@ describe('the journal', () => {
           }
           expect(journal.entryCount).toBeLessThanOrEqual(entries);
           expect(journal.byteCount).toBeLessThanOrEqual(bytes);
-          const again = new Journal(store, 0, { entries, bytes }, 1);
+          const again = new Journal(store, { entries, bytes }, 1);
           expect([again.entryCount, again.byteCount]).toEqual([journal.entryCount, journal.byteCount]);
           const kept = [0, 1, 2, 3, 4, 5].flatMap((key) => {
             const path = `${keyPrefix(`k${key}`)}r`;
@@ -621,7 +621,7 @@ describe('the journal', () => {
           expect(kept.length).toBe(journal.entryCount);
           expect(noted).toEqual(expect.arrayContaining(kept));
         }
-        new Journal(store, 0, null, 1).clear();
+        new Journal(store, null, 1).clear();
         expect([...store.range('', '\u0100')]).toEqual([]);
       }),
     );
@@ -637,7 +637,7 @@ describe('the journal', () => {
     expect(keys.length).toBe(2);
     for (const key of keys) store.put(key, Uint8Array.of(255));
     expect(explain(subjectOf(world, a), 'x').items[0]?.replaced).toEqual([]);
-    const again = new Journal(store, 0, { entries: 10, bytes: 10_000 }, 5);
+    const again = new Journal(store, { entries: 10, bytes: 10_000 }, 5);
     expect([again.entryCount, again.byteCount]).toEqual([0, 0]);
   });
 

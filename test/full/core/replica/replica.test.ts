@@ -460,7 +460,7 @@ describe('a replica', () => {
       told.add(actor, n, n);
       const path = typed(keyPrefix(`y${n}`), 'register');
       writeRecords(writer, [{ path, entries: [{ ...mine, actor, n, body }], causalContext: null }]);
-      peer.say({ type: 'records', shard: 0, told: encodeClock(told), records: writer.finish() });
+      peer.say({ type: 'records', told: encodeClock(told), records: writer.finish() });
     };
     const scope = new Clock();
     scope.add(mine.actor, mine.n, mine.n);
@@ -468,7 +468,6 @@ describe('a replica', () => {
     const nothingAlive = (): void =>
       peer.say({
         type: 'alive-range',
-        shard: 0,
         start: none,
         end: Uint8Array.of(255),
         scope: encodeClock(scope),
@@ -1009,11 +1008,7 @@ describe('the consistency guard', () => {
     const clockHash = new Uint8Array(8);
     const view = new DataView(clockHash.buffer);
     hashOf(b.replica.engine.clock).forEach((lane, i) => view.setUint32(4 * i, lane));
-    b.replica.receive(
-      link,
-      encodeMessage({ type: 'check', shard: 0, clockHash, fingerprint: new Uint8Array(16) }),
-      world.now(),
-    );
+    b.replica.receive(link, encodeMessage({ type: 'check', clockHash, fingerprint: new Uint8Array(16) }), world.now());
   }
 });
 

@@ -148,9 +148,9 @@ const SCENARIOS: Record<string, (count: number) => void> = {
     const flood = new Flood({}, 'member');
     const all = clockOf(values(count));
     flood.send([record(REGISTER, values(count))], all);
-    flood.peer.say({ type: 'begin', shard: 0, told: NO_BYTES, slow: true, acked: 0, actors: null });
-    flood.peer.say({ type: 'alive', shard: 0, scope: encodeClock(all), held: NO_BYTES });
-    flood.peer.say({ type: 'complete', shard: 0, floors: NO_BYTES });
+    flood.peer.say({ type: 'begin', told: NO_BYTES, slow: true, acked: 0, actors: null });
+    flood.peer.say({ type: 'alive', scope: encodeClock(all), held: NO_BYTES });
+    flood.peer.say({ type: 'complete', floors: NO_BYTES });
     expect(flood.a.replica.engine.read(REGISTER).entries).toEqual([]);
   },
   'values that a rule validates'(count) {
@@ -195,14 +195,14 @@ const SCENARIOS: Record<string, (count: number) => void> = {
     const version = live(0, 1, nodeRecord(times(count, (i) => i)));
     flood.send([record(pathOfNode(flood.peer.node), [version])]);
     flood.send(times(count, (i) => record(registerAt(`${i}`), [live(i, 2)])));
-    flood.peer.say({ type: 'complete', shard: 0, floors: encodeClock(clockOf(times(count, (i) => live(i, 1)))) });
+    flood.peer.say({ type: 'complete', floors: encodeClock(clockOf(times(count, (i) => live(i, 1)))) });
     expect(flood.a.replica.engine.watermarks.actorCount).toBe(count);
   },
   'tombstones of one record, for a question about them'(count) {
     const flood = new Flood();
     flood.send([record(REGISTER, tombstones(count))], clockOf([live(1, 1)]));
     flood.run(500);
-    flood.peer.say({ type: 'ask-stable', shard: 0, dots: encodeClock(clockOf(tombstones(count))) });
+    flood.peer.say({ type: 'ask-stable', dots: encodeClock(clockOf(tombstones(count))) });
     expect(flood.peer.count('stable')).toBe(0);
   },
   'tombstones of one record, for inspection'(count) {

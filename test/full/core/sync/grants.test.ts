@@ -92,7 +92,6 @@ class Liar {
       nonce: EIGHT,
       interests: interestsOf(grant),
       wallMs: world.now().wallMs,
-      shard: 0,
       clockHash: EIGHT,
       isLone: false,
       floorsHash: EIGHT,
@@ -113,10 +112,9 @@ class Liar {
 
   /** Asks for everything, and tells this clock and these floors as its own. */
   compare(clock: Clock = new Clock(), floors: Clock = new Clock()): this {
-    this.say({ type: 'ask', shard: 0, clock: NONE, floors: NONE });
+    this.say({ type: 'ask', clock: NONE, floors: NONE });
     this.say({
       type: 'entries',
-      shard: 0,
       clockBuckets: NONE,
       clock: encodeClock(clock),
       floorsBuckets: NONE,
@@ -130,7 +128,7 @@ class Liar {
     writeRecords(writer, records);
     const told = new Clock();
     for (const { entries } of records) for (const { actor, n } of entries) told.add(actor, n);
-    this.say({ type: 'records', shard: 0, told: encodeClock(told), records: writer.finish() });
+    this.say({ type: 'records', told: encodeClock(told), records: writer.finish() });
   }
 
   begin(told: Clock, actors: readonly Actor[] | null, options: Partial<Begin> = {}): void {
@@ -138,7 +136,6 @@ class Liar {
     for (const actor of actors ?? []) packed.byteString(actor);
     this.say({
       type: 'begin',
-      shard: 0,
       told: encodeClock(told),
       slow: false,
       acked: 0,
@@ -148,7 +145,7 @@ class Liar {
   }
 
   complete(floors: Clock = new Clock()): void {
-    this.say({ type: 'complete', shard: 0, floors: encodeClock(floors) });
+    this.say({ type: 'complete', floors: encodeClock(floors) });
   }
 }
 
@@ -395,7 +392,7 @@ describe('input from a leaf', () => {
       liar.begin(clockOf([OWN, 1, 1]), [OWN], { slow: true });
       const own = clockOf([OWN, 1, 1]);
       all.addAll(own);
-      liar.say({ type: 'alive', shard: 0, scope: encodeClock(all), held: encodeClock(own) });
+      liar.say({ type: 'alive', scope: encodeClock(all), held: encodeClock(own) });
       liar.complete();
       expect(member.closed).toEqual([]);
       expect(member.replica.engine.clock.has(OWN, 1)).toBe(true);
@@ -406,13 +403,13 @@ describe('input from a leaf', () => {
   );
 
   const membersOnly: Message[] = [
-    { type: 'heard', shard: 0, told: NONE, heard: NONE },
-    { type: 'stable', shard: 0, dots: NONE },
-    { type: 'buckets', shard: 0, sums: new Uint8Array(4096), isAnswer: false },
-    { type: 'copies', shard: 0, records: NONE },
-    { type: 'trace', shard: 0, dots: NONE, context: NONE },
-    { type: 'alive-range', shard: 0, start: NONE, end: NONE, scope: NONE, held: NONE, seen: NONE },
-    { type: 'alive', shard: 0, scope: NONE, held: NONE, gone: NONE },
+    { type: 'heard', told: NONE, heard: NONE },
+    { type: 'stable', dots: NONE },
+    { type: 'buckets', sums: new Uint8Array(4096), isAnswer: false },
+    { type: 'copies', records: NONE },
+    { type: 'trace', dots: NONE, context: NONE },
+    { type: 'alive-range', start: NONE, end: NONE, scope: NONE, held: NONE, seen: NONE },
+    { type: 'alive', scope: NONE, held: NONE, gone: NONE },
   ];
   it.each(membersOnly.map((message) => [message.type, message] as const))(
     '[GRANT] closes the link if it is a member-only message: %s',
@@ -423,7 +420,7 @@ describe('input from a leaf', () => {
     },
   );
 
-  const seat = { shard: 0, node: new Uint8Array(16), actor: EIGHT };
+  const seat = { node: new Uint8Array(16), actor: EIGHT };
   it.each<Message>([
     { type: 'seat', ...seat },
     { type: 'seat-left', ...seat, isFree: true },
@@ -445,9 +442,7 @@ describe('input from a leaf', () => {
   it("[GRANT] that claims a member's newest events does not make that member change its actor", () => {
     const { world, member, last } = cluster();
     const actor = actorOf(member);
-    new Liar(world, member, WRITE)
-      .compare()
-      .say({ type: 'told', shard: 0, told: encodeClock(clockOf([actor, 1, 1_000_000])) });
+    new Liar(world, member, WRITE).compare().say({ type: 'told', told: encodeClock(clockOf([actor, 1, 1_000_000])) });
     expect(last()).toBe('NotPermitted');
     expect(member.replica.engine.actor).toBe(actor);
   });
@@ -487,7 +482,7 @@ describe('a leaf that has an event and does not send it', () => {
     world.run(2_000);
     const leaf = new Liar(world, member, WRITE).compare(member.replica.engine.clock.clone());
     leaf.send(ownRecord());
-    leaf.say({ type: 'told', shard: 0, told: encodeClock(clockOf([OWN, 2, 2])) });
+    leaf.say({ type: 'told', told: encodeClock(clockOf([OWN, 2, 2])) });
     // Seven hours. What waits was once as deep as it was long, and then deeper than the stack.
     for (let i = 0; i < 25_000; i++) {
       world.monoMs += 1_000;
@@ -520,7 +515,7 @@ describe('the clock that a leaf claims', () => {
     for (const clock of [invented(50_000), invented(50_000, true)]) {
       new Liar(world, member, READ).compare(clock);
       expect(last()).toBe('ClockTooLarge');
-      new Liar(world, member, READ).compare().say({ type: 'told', shard: 0, told: encodeClock(clock) });
+      new Liar(world, member, READ).compare().say({ type: 'told', told: encodeClock(clock) });
       expect(last()).toBe('ClockTooLarge');
     }
     expect(member.closed).toHaveLength(4);
@@ -538,7 +533,7 @@ describe('the clock that a leaf claims', () => {
     const liar = new Liar(world, member, READ).compare();
     for (const first of [1, 3]) {
       expect(last()).toBeUndefined();
-      liar.say({ type: 'told', shard: 0, told: encodeClock(invented(6_000, true, first)) });
+      liar.say({ type: 'told', told: encodeClock(invented(6_000, true, first)) });
     }
     expect(last()).toBe('ClockTooLarge');
   });
@@ -567,7 +562,7 @@ describe('the clock that a leaf claims', () => {
     for (let i = 0; i < 3; i++) {
       expect(last()).toBeUndefined();
       const scope = encodeClock(invented(19_000, true, 1 + 100_000 * i));
-      liar.say({ type: 'alive', shard: 0, scope, held: NONE });
+      liar.say({ type: 'alive', scope, held: NONE });
     }
     expect(last()).toBe('ClockTooLarge');
   });
@@ -593,7 +588,7 @@ describe('the data sent to a leaf', () => {
     const actor = actorOf(member);
     expect(floors.max(actor)).toBeGreaterThan(1_200);
     const liar = new Liar(world, member, READ).compare(clockOf([actor, 2, clock.max(actor)]));
-    liar.say({ type: 'fetch', shard: 0, told: NONE, request: 1, start: NONE, end: Uint8Array.of(255) });
+    liar.say({ type: 'fetch', told: NONE, request: 1, start: NONE, end: Uint8Array.of(255) });
     world.run(100);
     const answers = liar.heard.filter((message) => message.type === 'alive-range');
     expect(answers).toHaveLength(1);
@@ -652,7 +647,7 @@ describe('the data sent to a leaf', () => {
     const { world, member } = cluster();
     const liar = new Liar(world, member, READ).compare();
     const end = Uint8Array.of(255);
-    liar.say({ type: 'fetch', shard: 0, told: NONE, request: 1, start: NONE, end });
+    liar.say({ type: 'fetch', told: NONE, request: 1, start: NONE, end });
     world.run(2_000);
     const text = liar.heard
       .map((message) => (message.type === 'records' ? Buffer.from(message.records).toString('latin1') : ''))

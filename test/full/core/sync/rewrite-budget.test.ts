@@ -54,7 +54,7 @@ describe('[LIMITS] a leaf that changes a large record with small messages', () =
       const writer = new Writer();
       writeRecords(writer, [record(REGISTER, [live(1 + node, 1)])]);
       const peer = new ScriptedPeer(flood.world, flood.a, 'leaf', node).ready();
-      peer.say({ type: 'records', shard: 0, told: NO_BYTES, records: writer.finish() });
+      peer.say({ type: 'records', told: NO_BYTES, records: writer.finish() });
       return flood.a.replica.engine.clock.contains(clockOf([live(1 + node, 1)]));
     };
     flood.a.replica.disconnect(flood.peer.link, flood.world.now());
@@ -183,9 +183,9 @@ describe('[LIMITS] a leaf that makes a member walk its dots', () => {
     const { peer } = flood;
     return {
       flood,
-      begin: (slow = true) => peer.saySoon({ type: 'begin', shard: 0, told: all, slow, acked: 0, actors: NO_BYTES }),
-      list: () => peer.saySoon({ type: 'alive', shard: 0, scope: all, held: NO_BYTES }),
-      complete: () => peer.saySoon({ type: 'complete', shard: 0, floors: NO_BYTES }),
+      begin: (slow = true) => peer.saySoon({ type: 'begin', told: all, slow, acked: 0, actors: NO_BYTES }),
+      list: () => peer.saySoon({ type: 'alive', scope: all, held: NO_BYTES }),
+      complete: () => peer.saySoon({ type: 'complete', floors: NO_BYTES }),
       /** How often the member has read all dots. */
       walkCount: () => Math.round(walk.mock.results.reduce((sum, { value }) => sum + value.length, 0) / DOTS),
     };

@@ -372,7 +372,7 @@ describe('[window-link] the member admits nothing', () => {
     SHUT[name]?.(cluster);
     // The member's `ask` is preceded by a `recovery` that it has never sent.
     cluster.world.tap = ({ to, link, message, bytes }) => {
-      const recovery = encodeMessage({ type: 'recovery', shard: 0, window: unhex('0000000000000001') });
+      const recovery = encodeMessage({ type: 'recovery', window: unhex('0000000000000001') });
       if (to === 'ann' && message?.type === 'ask') ann.node.replica.receive(link, recovery, cluster.world.now());
       return bytes;
     };

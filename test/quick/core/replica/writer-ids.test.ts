@@ -217,10 +217,10 @@ describe('a writer id', () => {
     const write = (isLate: boolean): unknown => {
       const leaf = world.node('l', { role: 'leaf', isEphemeral: true });
       const peer = new ScriptedPeer(world, leaf, 'member').ready(clockOf(1, 3));
-      peer.say({ type: 'begin', shard: 0, told: NONE, slow: false, acked: 0, actors: null });
-      if (isLate) peer.say({ type: 'told', shard: 0, told: clockOf(4, 4) });
-      peer.say({ type: 'seat', shard: 0, node: new Uint8Array(16).fill(7), actor: new Uint8Array(8).fill(7) });
-      peer.say({ type: 'complete', shard: 0, floors: NONE });
+      peer.say({ type: 'begin', told: NONE, slow: false, acked: 0, actors: null });
+      if (isLate) peer.say({ type: 'told', told: clockOf(4, 4) });
+      peer.say({ type: 'seat', node: new Uint8Array(16).fill(7), actor: new Uint8Array(8).fill(7) });
+      peer.say({ type: 'complete', floors: NONE });
       leaf.data.counter('visits').add(1);
       return actorOf(leaf);
     };

@@ -113,8 +113,8 @@ test.each(['leaf', 'member'] as const)('an offer that a %s has not announced clo
   const member = world.node('member');
   const offer: Offer = {
     type: 'offer',
-    entries: { type: 'entries', shard: 0, clockBuckets: NONE, clock: NONE, floorsBuckets: NONE, floors: NONE },
-    ask: { type: 'ask', shard: 0, clock: null, floors: null },
+    entries: { type: 'entries', clockBuckets: NONE, clock: NONE, floorsBuckets: NONE, floors: NONE },
+    ask: { type: 'ask', clock: null, floors: null },
   };
   new ScriptedPeer(world, member, role).hello().say(offer);
   world.run(100);

@@ -29,7 +29,7 @@ describe('a message in parts', () => {
   it('[LIMITS] cannot contain nested parts', () => {
     const { world, node } = member();
     const peer = new ScriptedPeer(world, node).ready();
-    let message = encodeMessage({ type: 'told', shard: 0, told: new Uint8Array(0) }, 4);
+    let message = encodeMessage({ type: 'told', told: new Uint8Array(0) }, 4);
     for (let level = 0; level < 150; level++) message = encodeMessage({ type: 'part', bytes: message, isLast: true });
     peer.sayInParts(message);
     expect(node.closed).toEqual(['Malformed']);

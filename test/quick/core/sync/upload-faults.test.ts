@@ -65,7 +65,6 @@ describe('an overwritten value does not return after the member has refused the 
       if (from === 'leaf' && message?.type === 'complete') {
         const question = {
           type: 'holds',
-          shard: message.shard,
           dots: encodeClock(new Clock()),
           node: NO_BYTES,
         } as const;

@@ -129,7 +129,7 @@ export class Declines {
     const core = this.#core;
     core.count('rules: held back');
     this.#link.held.addAll(dots);
-    this.#link.send({ type: 'held', shard: core.engine.shard, dots: encodeClock(dots) }, core.batch());
+    this.#link.send({ type: 'held', dots: encodeClock(dots) }, core.batch());
   }
 
   /**
@@ -202,6 +202,6 @@ export class Declines {
   #sendDeclined(dots: Clock): void {
     const core = this.#core;
     core.count('rules: declined');
-    this.#link.send({ type: 'declined', shard: core.engine.shard, dots: encodeClock(dots) }, core.batch());
+    this.#link.send({ type: 'declined', dots: encodeClock(dots) }, core.batch());
   }
 }

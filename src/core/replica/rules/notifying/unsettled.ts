@@ -125,6 +125,6 @@ export class Unsettled {
   #sendUnsettled(link: Link): void {
     if (link.info?.keepsRefusals !== true) return;
     const dots = encodeClock(this.#leaves.get(link.info.node)?.dots ?? new Clock());
-    link.send({ type: 'unsettled', shard: this.#core.engine.shard, dots }, this.#core.batch());
+    link.send({ type: 'unsettled', dots }, this.#core.batch());
   }
 }

@@ -517,6 +517,6 @@ export class HeldRecords {
   }
 
   #sendResult(number: number, isRefused: boolean): void {
-    this.#link.acknowledge(this.#core.engine.shard, number, isRefused, this.#core.batch());
+    this.#link.acknowledge(number, isRefused, this.#core.batch());
   }
 }

@@ -56,7 +56,7 @@ export class Inquiries {
     if (answered >= inquiry) return true;
     if (asked > answered) return false;
     this.#states.set(link, { asked: this.#last, answered });
-    const head = { shard: this.#core.engine.shard, told: link.takeUnadvertised(this.#now().monoMs) };
+    const head = { told: link.takeUnadvertised(this.#now().monoMs) };
     link.send({ type: 'fetch', ...head, request: INQUIRY_REQUEST, start: NO_BYTES, end: NO_BYTES }, this.#core.batch());
     return false;
   }
