@@ -6,7 +6,7 @@ import type { Status } from '../../src/api/client/index.ts';
 import { lackText, secondText } from '../../src/api/diagnosis/freshness.ts';
 import { shownStatus } from '../../src/api/diagnosis/shown-status.ts';
 import { WORDING } from '../formats/freshness-text.ts';
-import { EXIT, Failure } from '../output/failure.ts';
+import { EXIT, Failure, failureOf } from '../output/failure.ts';
 import { note, oneLine, warn } from '../output/output.ts';
 import type { Source, SourceOptions } from './source.ts';
 import { statusFor } from './space-status.ts';
@@ -43,10 +43,10 @@ export async function checkFreshness(source: Source, options: SourceOptions): Pr
   const { at, requireCurrent } = options;
   // With `--at`, the command reads a backup, and `sourceOf` has already said when that was taken.
   if (at !== undefined) return undefined;
-  // The token may not allow the request.
-  const status = await (requireCurrent
-    ? statusFor(source, options)
-    : statusFor(source, options).catch(() => undefined));
+  const status = await statusFor(source, options).catch((error: unknown) => {
+    // Other errors are ignored, because the token may not allow the request.
+    if (requireCurrent || failureOf(error).code === 'VersionMismatch') throw error;
+  });
   if (status === undefined) return undefined;
   const lack = lackOf(shownStatus(status));
   const text = `${oneLine(status.name)} ${lack ?? 'runs a release that does not tell whether it is current'}.`;

@@ -59,7 +59,7 @@ export async function backup(
   if (json) return await printJson({ file, bytes, since: since ?? null });
   note(`${file}: ${bytesText(bytes)}${since === undefined ? '' : `, changes since ${since}`}`);
   if (options.space) return note(`It has only the space ${jsonText(options.space)}.`);
-  // An older node has no such route.
+  // The backup is complete, so a failure of this request is no error.
   const agreement = await source.client.agreement.status().catch(() => undefined);
   if (agreement === undefined || agreement.state === 'off') return;
   note(`It has this node's view of agreement (${tableText(agreement)}), but no voting state.`);

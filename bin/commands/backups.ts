@@ -117,6 +117,8 @@ export async function undelete(prefix: string, flags: UndeleteOptions): Promise<
       { prefix, backup: backup?.id, parts, addAmounts, addCounters, dryRun: isDryRun },
       WAIT,
     );
+  // This refuses a node that is too old, whose plan would lack fields.
+  await source.client.status();
   const plan = await ask(at && (await backupAt(source.data, at)), true);
   const latest = plan.backup ?? (await backupsOf(source.data)).at(-1);
   if (latest === undefined)
@@ -168,9 +170,7 @@ const restoredText = ({ restored, files }: Undeleted): string =>
 
 /** `latest` is the member's latest backup, if the plan has none. */
 function planLines(plan: Undeleted, latest: KeptBackup, withParts: boolean): string[] {
-  // A node of an earlier release does not send these.
-  const { recounted = { count: 0, keys: [] }, expiring = { count: 0, keys: [] } } = plan as Partial<Undeleted>;
-  const { backup, restored, summed, kept, withoutContents, earlier } = plan;
+  const { backup, restored, summed, recounted, expiring, kept, withoutContents, earlier } = plan;
   const section = (title: string, { count, keys }: KeyCount): string[] => [
     ...(count > 0 ? [title] : []),
     ...keys.map((key) => `  ${oneLine(key)}`),

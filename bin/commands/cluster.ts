@@ -221,7 +221,7 @@ export async function removeMember(argument: string, { json, force, yes, ...opti
   note(
     `Removed ${oneLine(name)} (${node}). Writes that only it had are lost to the cluster unless it starts with --rejoin.`,
   );
-  // A node of an earlier release has no such route.
+  // The member is removed, so a failure of this request is no error.
   const held = await client.reclaimStock(node, { dryRun: true }).catch(() => undefined);
   if (held !== undefined && held.amount > 0)
     note(
@@ -298,9 +298,7 @@ export async function issueToken(
     ...options
   }: IssueOptions,
 ): Promise<void> {
-  const rights = [...spaceRightsOf('read', readSpace, readKeys), ...spaceRightsOf('write', writeSpace, writeKeys)];
-  // Older nodes refuse the field.
-  const spaces = rights.length > 0 ? rights : undefined;
+  const spaces = [...spaceRightsOf('read', readSpace, readKeys), ...spaceRightsOf('write', writeSpace, writeKeys)];
   if (ttl === 0 || (ttl ?? 0) > USER_TTL_MS_MAX)
     throw usageFailure('--ttl must be longer than 0 and at most 30d.', 'For a longer life, use: hearsay token create');
   const appClaims = claims === undefined ? undefined : claimsIn(claims);

@@ -12,7 +12,7 @@ interface PlaceOptions extends SourceOptions {
   readonly field?: readonly string[] | undefined;
 }
 
-/** Returns none if the schema cannot be read. The node may be older, or the token may allow only the write. */
+/** Returns none if the schema cannot be read. The token may allow only the write. */
 export async function collectionsOfAllSpaces(options: PlaceOptions): Promise<PublishedCollection[]> {
   await using source = await sourceOf(options);
   const answer = await source.ask<{ collections: PublishedCollection[] }>('GET', '/v1/schema').catch(() => undefined);

@@ -168,10 +168,10 @@ function rowsOf({ name, writerText }: Side, side: Differing | null): string[][] 
   });
 }
 
-/** A counter's dot holds only the additions of one writer. Nodes of earlier releases do not report the total. */
+/** A counter's dot holds only the additions of one writer. */
 function counterText({ total }: Differing, dot: Differing['dots'][number]): string {
   const part = dot.kind === 'value' ? `this writer added ${valueText(dot)}` : 'reset';
-  return total === undefined ? part : `total ${valueText({ value: total })} (${part})`;
+  return `total ${valueText({ value: total })} (${part})`;
 }
 
 const clockOf = ({ source }: Side): Promise<ClockAnswer> => source.ask<ClockAnswer>('GET', '/v1/clock', { limit: 1 });

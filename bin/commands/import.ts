@@ -177,7 +177,8 @@ async function importExport(
       doneCount = Math.max(doneCount, some.at(-1)?.at ?? 0);
     } catch (error) {
       if (!REFUSALS.has((error as { status?: unknown }).status)) throw error;
-      if (some.length === 1) throw refusalOf(some[0] as Item, error);
+      const [{ at, json }] = some as [Item];
+      if (some.length === 1) throw atLine(at, (json as { key?: unknown }).key, error);
       // The node wrote no value. Bisect to import the preceding lines and find the rejected one.
       const half = some.length >> 1;
       await send(some.slice(0, half));
@@ -367,15 +368,6 @@ const noLine = (at: number, why: string): Failure =>
   new Failure(EXIT.failed, 'InvalidItem', `Line ${at} ${why}.`, {
     hint: 'Expected JSON Lines as written by "hearsay export", such as {"key":"greeting","type":"register","value":"hello"}',
   });
-
-function refusalOf(item: Item, error: unknown): Failure {
-  const failure = atLine(item.at, (item.json as { key?: unknown }).key, error);
-  if (!isContents(item) || failure.code !== 'InvalidRequest') return failure;
-  return new Failure(EXIT.failed, failure.code, failure.message, {
-    cause: error,
-    hint: 'An older node cannot import the contents of files. Upgrade it, and repeat the import.',
-  });
-}
 
 function atLine(at: number, key: unknown, error: unknown): Failure {
   const { code, message, exitCode, hint } = failureOf(error);

@@ -2,7 +2,7 @@
  * `hearsay leave`: makes a node hand over its data and leave its cluster.
  *
  * That can take hours, so this command shows the progress. It cancels the request when there is none, and the node
- * then takes its slots back. It does not leave that to the node, which may run an older release.
+ * then takes its slots back.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Client, ClientError, type Status } from '../../src/api/client/index.ts';

@@ -7,7 +7,6 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Client, SpacesSummary, Status } from '../../src/api/client/index.ts';
-import { hasSites } from '../../src/api/diagnosis/spaces.ts';
 import { connect } from '../access/client.ts';
 import { EXIT, Failure } from '../output/failure.ts';
 import { namerOf } from '../formats/format.ts';
@@ -109,7 +108,9 @@ export function placementLines(status: StatusWithSpaces): string[] {
   const nameOf = namerOf(status.members);
   const byName = (a: { readonly node: string }, b: { readonly node: string }): number =>
     nameOf(a.node).localeCompare(nameOf(b.node));
-  const isSpread = hasSites(status.spaces);
+  const isSpread = status.spaces.members.some(
+    ({ zone, weight }) => typeof zone === 'string' && (zone !== '' || weight !== 1),
+  );
   const memberRows = status.spaces.members.toSorted(byName).map((member) => {
     const { node, standing, isReachable, zone, weight, owned, ready, pending, draining } = member;
     const arriving = moves.find((group) => group.node === node && group.direction === 'in')?.slots ?? 0;

@@ -43,7 +43,7 @@ const ROWS_MIN = 3;
 
 export async function status({ json, verbose, ...options }: StatusOptions): Promise<void> {
   await using source = await sourceOf(options);
-  // An older node has no such route, and a failed node cannot count. Its status matters all the more.
+  // A failed node cannot count. Its status matters all the more.
   const [state, usage] = await Promise.all([source.client.status(), source.client.usage().catch(() => undefined)]);
   const answer = { ...state, ...(usage && { usage }) };
   if (json) return await printJson(answer);

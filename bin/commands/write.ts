@@ -117,8 +117,7 @@ export async function changeSet(
 
 /** `hearsay list`: sends the changes one after another, because their order matters. */
 export async function changeList(key: string, changes: readonly object[], options: WriteOptions): Promise<void> {
-  // A list is stored as a map. The request says `map` and not `list`, because nodes of every release accept that, and
-  // scripts read it in the answer.
+  // A list is stored as a map. The request says `map` and not `list`, because scripts read that in the answer.
   const query = placeQuery(options, 'map');
   await refuseMixing(key, 'list', options);
   for (const change of changes) {

@@ -39,10 +39,7 @@ export function summary(value: Json | undefined, type: string, types: readonly s
   if (type === 'stock') return (value as Readonly<Record<string, Json>>)[STOCK];
   const hasOwnRow = (name: string): boolean =>
     (types.includes('list') && isOfList(name)) || (types.includes('stock') && name === STOCK);
-  const fields = Object.entries(rest ?? {}).filter(([name]) => !hasOwnRow(name));
-  // An older node gives documents no row of their own.
-  const documents = types.includes('document') ? [] : kinds.map((kind) => [`${kind} document`, '…']);
-  return Object.fromEntries([...fields, ...documents]);
+  return Object.fromEntries(Object.entries(rest ?? {}).filter(([name]) => !hasOwnRow(name)));
 }
 
 export function documentText({ kind, text, value, bytes, changedMs }: StoredDocument): string {

@@ -35,7 +35,7 @@ export function* requestsOf(rows: Iterable<Row>, prefix: string): Generator<Part
   if (cellCount > 0) yield parts;
 }
 
-/** Returns one item per cell, which every release accepts. */
+/** Returns one item per cell. */
 export const itemsOf = ({ key, cells }: Row, prefix: string): Json[] =>
   cells.map((cell) => toJson({ key: prefix + key, ...cell } as unknown as Value));
 

@@ -32,7 +32,7 @@ export class StockImport {
   readonly #allowsShortfall: true | undefined;
   /** Always sent, because the default of a 0.6.0 node is true. */
   readonly #restartsStocks: boolean;
-  /** Undefined is the default, which nodes of earlier releases have too. */
+  /** Undefined is the default, which needs a quorum. */
   #newStocks: 'skip' | 'alone' | undefined;
   /** A member recounts last, so it has written the rest of the request that failed. */
   #hasFailedRecount = false;
@@ -67,10 +67,7 @@ export class StockImport {
       const isTurn = (error as { facts?: { holder?: unknown } }).facts?.holder !== undefined;
       if (this.#newStocks !== undefined || isTurn || failureOf(error).code !== 'QuorumNotReached') throw error;
       this.#newStocks = 'skip';
-      return attempt().catch((later: unknown) => {
-        // A node of an earlier release does not know the field.
-        throw /\bnewStocks\b/.test(failureOf(later).message) ? error : later;
-      });
+      return attempt();
     });
     for (const name of ['keptStocks', 'skippedStocks', 'recountedStocks', 'loosenedStocks'] as const)
       this.#counts[name] += (answer as StockCounts)[name] ?? 0;

@@ -65,6 +65,7 @@ export const HINTS: Readonly<Record<string, string>> = {
   StorageLocked: 'Each node needs its own directory. Choose another one with --dir.',
   PathTooLong: 'Shorten the key. The key, its fields and the element may total at most 1 KiB.',
   AnswerInvalid: 'Check that --url or HEARSAY_URL points to a hearsay node.',
+  RouteUnknown: 'If the node runs an older release than this command, upgrade it. See: hearsay status',
   AnswerTooLarge: 'Print it in pages: pass --type with --all, or with --limit and --after.',
   KeyRequired: 'Run "hearsay invite" on a node of the cluster to get the command that joins it.',
   KeyMissing: 'Start the node with --lan or --host so that it has a key and other nodes can join.',

@@ -6,9 +6,9 @@
  * same names, which are public.
  */
 import { type FileColumn, type ImportCounts, STORED_SUFFIX } from '../../../src/api/text/collection-file.ts';
-import { EXIT, Failure, failureOf, usageFailure } from '../../output/failure.ts';
+import { usageFailure } from '../../output/failure.ts';
 import { note, printJson } from '../../output/output.ts';
-import { type Source, sourceOf } from '../../access/source.ts';
+import { sourceOf } from '../../access/source.ts';
 import { counted } from '../../formats/spaces-text.ts';
 import { decodeFile } from '../decode.ts';
 import { openInput, readAll } from '../input.ts';
@@ -36,7 +36,7 @@ export async function importCollection(file: string, name: string, options: Coll
     );
   const bytes = await readAll(await openInput(file));
   await using source = await sourceOf(options);
-  const columns = await columnsOf(source, name);
+  const { columns = [] } = await postRows(source, name, [], { isDryRun: true });
   const table = readRows(file, bytes, name, columns, await readLookups(source, columns, options), options);
   const { detected, encoding, warnings, rowCount } = table;
   if (!json) for (const warning of warnings) note(warning);
@@ -70,19 +70,6 @@ function clearedFields({ cells }: Row, columns: readonly FileColumn[]): string[]
   for (const cell of cells) if (cell.value !== undefined) fields.delete(fieldOf(cell));
   for (const { name, type } of columns) if (type === 'stock') fields.delete(name);
   return [...fields];
-}
-
-async function columnsOf(source: Source, name: string): Promise<readonly FileColumn[]> {
-  try {
-    return (await postRows(source, name, [], { isDryRun: true })).columns ?? [];
-  } catch (cause) {
-    if (failureOf(cause).code !== 'RouteUnknown') throw cause;
-    const hint = 'Upgrade it, or import with --prefix.';
-    throw new Failure(EXIT.failed, 'RouteUnknown', 'The node is of an earlier release, and knows no schema.', {
-      cause,
-      hint,
-    });
-  }
 }
 
 /** Decodes, parses and converts a whole file. Throws `InvalidText` or `InvalidItem`. */

@@ -35,13 +35,11 @@ export async function readLookups(
   for (const flag of lookup) {
     const [, name = '', field = ''] = /^(.+?)=(.+)$/.exec(flag) ?? [];
     const [column] = columnsFor(name, references);
-    if (column === undefined)
+    if (column?.parent === undefined)
       throw usageFailure(
         `--lookup needs a reference and a field of its parent, such as list=name, not ${quoted(flag)}.`,
         `The references of the collection are: ${listOf(references.map((each) => each.name)) || 'none'}.`,
       );
-    if (column.parent === undefined)
-      throw usageFailure('The node is of an earlier release, which does not support --lookup.', 'Upgrade it.');
     lookups.push({ column, ...(await readParents(source, column.parent, field)) });
   }
   return lookups;

@@ -14,7 +14,7 @@ import type { DescribedField } from '../../../src/core/schema/described-field.ts
 import type { Value } from '../../../src/index.ts';
 import type { Source, SourceOptions } from '../../access/source.ts';
 import { shellQuote } from '../../formats/format.ts';
-import { EXIT, Failure, failureOf } from '../../output/failure.ts';
+import { EXIT, Failure } from '../../output/failure.ts';
 import { StockImport } from '../stocks.ts';
 import { type Cell, quoted, refusal, type Row, SLASH_HINT, type Table, type TableOptions } from '../table.ts';
 import { columnsFor } from './file.ts';
@@ -48,17 +48,11 @@ export async function checkShown(
 }
 
 async function catalogOf(source: Source, space: string | undefined): Promise<Catalog> {
-  try {
-    const { collections } = await source.ask<{ collections: PublishedCollection[] }>('GET', '/v1/schema');
-    return new Catalog(
-      collections.map((description) => ({ description })),
-      space,
-    );
-  } catch (error) {
-    // A leaf knows no schema.
-    if (['NotFound', 'RouteUnknown'].includes(failureOf(error).code)) return new Catalog([]);
-    throw error;
-  }
+  const { collections } = await source.ask<{ collections: PublishedCollection[] }>('GET', '/v1/schema');
+  return new Catalog(
+    collections.map((description) => ({ description })),
+    space,
+  );
 }
 
 /** The key of each returned row is its id. */

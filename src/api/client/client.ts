@@ -190,8 +190,13 @@ export class Client extends RemoteSpace {
     return this.#ask('GET', '/v1/openapi.json', { signal });
   }
 
-  status({ signal }: CallOptions = {}): Promise<Status> {
-    return this.#ask('GET', '/v1/status', { signal });
+  /** Throws `VersionMismatch` for a node before 0.6.0, whose status lacks fields that callers rely on. */
+  async status({ signal }: CallOptions = {}): Promise<Status> {
+    const status = await this.#ask<Status>('GET', '/v1/status', { signal });
+    // Neither a directory nor a leaf of one named space states a release.
+    if (status.release !== undefined || status.state === 'read-only' || 'space' in status) return status;
+    const text = `The node at ${this.url.origin} runs hearsay 0.5.0 or earlier. Upgrade it to 0.6.0, with the command of that release.`;
+    throw new ClientError('VersionMismatch', text);
   }
 
   /** Returns the number of keys and the size on disk. */

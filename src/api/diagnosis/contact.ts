@@ -43,7 +43,7 @@ export type Contact =
    * machine stop. See `isSwitchedOff` in src/core/replica/members/freshness.ts.
    */
   | 'off'
-  /** This node needs no link to it: a leaf uses only a few members, and a member of 0.5.0 or earlier at most 49. */
+  /** This node needs no link to it: a leaf uses only a few members. */
   | 'not dialled'
   /** Only other members reach it, and they pass its writes on. */
   | 'relayed'
@@ -96,10 +96,8 @@ export const targetOf = ({ peers }: Status, node: string): Target | undefined =>
 /** Returns why the dials since the last link have failed, or null if none has. */
 export function dialFailureOf(target: Target | undefined): DialFailure | null {
   if (target === undefined) return null;
-  const { addresses, failedAt, failures, lastError, refusal } = target;
+  const { addresses, failedAt, failures, refusal } = target;
   if (typeof refusal === 'string') return { cause: 'refused', address: addresses[0] };
-  // An older node does not say how its dials have ended.
-  if (failedAt === undefined) return lastError === null ? null : { cause: 'silent', address: addresses[0] };
   const [best] = failedAt
     .filter(({ code }) => code !== 'Duplicate')
     .map(({ address, code }) => ({

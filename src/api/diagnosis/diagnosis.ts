@@ -193,7 +193,6 @@ export function syncText(reported: Status, quote: Quote = asIs): string {
     const total = progress.eventsTotal.toLocaleString('en-US');
     return `${sync}: ${progress.percent} % (${progress.events.toLocaleString('en-US')} of ${total} events)`;
   }
-  // An older node reports no progress.
   const connected = links.filter((link) => link.role === 'member' && ['equal', 'syncing'].includes(link.state));
   if (connected.some(({ state, eventsToReceive }) => state !== 'equal' && eventsToReceive !== 0)) return sync;
   const reasons = others.flatMap(({ node, name, peer, contact }) => {
@@ -321,22 +320,17 @@ function checkMembers(status: Status | null, quote: Quote): Found[] {
 /** Releases up to this one do not state theirs. */
 export const SILENT_RELEASE = '0.5.0';
 
-/** An older node does not report the releases of its peers. */
 const runsText = ({ peer }: Member, quote: Quote): string =>
   peer?.release === undefined ? '' : `, and runs hearsay ${quote(peer.release ?? `${SILENT_RELEASE} or earlier`)}`;
 
-function checkReleases({ release, links, counts }: Status, quote: Quote): Found[] {
-  const todo = 'Upgrade this node. Upgrade a cluster one node at a time.';
-  // An older node notices a newer peer only by its messages.
-  if (release === undefined)
-    return counts['ignored: unknown type of message']
-      ? [warning('A peer has sent messages of a newer release.', todo)]
-      : [];
+function checkReleases({ release, links }: Status, quote: Quote): Found[] {
+  if (release === undefined) return [];
   const newer = links.filter(
     (link) => link.role === 'member' && (link.release ?? '').localeCompare(release, 'en', { numeric: true }) > 0,
   );
   if (newer.length === 0) return [];
   const names = listText(newer.map((link) => quote(shownName(link) ?? 'a peer')));
+  const todo = 'Upgrade this node. Upgrade a cluster one node at a time.';
   return [warning(`This node runs hearsay ${quote(release)}, which is older than that of ${names}.`, todo)];
 }
 

@@ -13,10 +13,6 @@ interface Problem {
 /** The most members that one sentence names. */
 const NAMES_MAX = 3;
 
-/** Whether any member has a zone or a weight. */
-export const hasSites = ({ members }: NonNullable<Status['spaces']>): boolean =>
-  members.some(({ zone, weight }) => typeof zone === 'string' && (zone !== '' || weight !== 1));
-
 /** Returns the problems, worst first. `quote` prepares a member's name for display. */
 export function spacesProblemsOf(
   { members, spaces }: Pick<Status, 'members' | 'spaces'>,
@@ -54,17 +50,8 @@ export function spacesProblemsOf(
     const text = `Each space needs ${counted(copies, 'copy', 'copies')}, but only ${counted(activeCount, 'member')} can own slots.`;
     add(text, 'Add members: hearsay invite');
   }
-  // A member that supports spaces becomes reachable for them as soon as it is linked. So one that is linked, but is
-  // unreachable and `unaware` (src/core/spaces/summary.ts), is taken to run an older release.
-  const old = absent.filter(({ node, standing }) => standing === 'unaware' && memberOf(node)?.peer?.link);
-  if (old.length > 0) add(`Members run a version too old to own slots: ${namesOf(old)}.`, 'Upgrade them.');
-  // The status of an older node has no zones.
-  const zoneless = spaces.members.filter(({ zone, standing }) => !zone && standing !== 'removed');
-  const older = zoneless.filter(({ zone, standing }) => zone === null && standing !== 'unaware');
-  if (older.length > 0 && hasSites(spaces))
-    add(`Zones and weights are ignored, because members run an older release: ${namesOf(older)}.`, 'Upgrade them.');
-  else if (spaces.members.some(({ zone }) => zone)) {
-    const unnamed = zoneless.filter(({ standing }) => standing === 'active');
+  if (spaces.members.some(({ zone }) => zone)) {
+    const unnamed = spaces.members.filter(({ zone, standing }) => !zone && standing === 'active');
     if (unnamed.length > 0) add(`Members have no zone: ${namesOf(unnamed)}.`, 'Start them with --zone.');
     if (spaces.oneZoneSlots > 0)
       add(

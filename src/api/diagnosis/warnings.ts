@@ -119,7 +119,7 @@ function shortened(kind: string, all: readonly Found[]): readonly Found[] {
   return [...shown, warning(text, todo, 'more')];
 }
 
-/** Returns the node's own list. For a stopped node or an earlier release, returns what can be seen from outside. */
+/** Returns the node's own list. For a stopped node, returns what can be seen from outside. */
 export const warningsOf = (status: Status | null, disk: Disk | null = null): readonly Warning[] =>
   status?.warnings ?? findWarnings({ status, disk, nowMs: Date.now() });
 

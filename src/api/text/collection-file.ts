@@ -35,7 +35,7 @@ export interface FileColumn {
   readonly isBlankByDefault?: true;
   /** `self` and `tree` refer to the same collection. `tree` cascades, so it may have no cycle. */
   readonly reference?: 'other' | 'self' | 'tree';
-  /** The collection that a reference leads to, with its prefix. Release 0.4.0 omits it. */
+  /** The collection that a reference leads to, with its prefix. */
   readonly parent?: string;
   /** What the member cannot do for this column without the app's code. */
   readonly lacks?: readonly ('transform' | 'check' | 'default')[];

@@ -136,14 +136,11 @@ export type Topology = Pick<StoreTopology, 'items'>;
 export interface Sighting extends Pick<NodeSighting, 'node' | 'name' | 'urls'> {
   /** Whether it announces the same cluster as the responding node's. This is only its claim: a connection proves the key. */
   readonly isOurs: boolean;
-  /** Seconds since its last announcement. Older nodes omit it. */
+  /** Seconds since its last announcement. */
   readonly silenceS?: number;
 }
 
-export interface Target extends Omit<TargetStatus, 'sources' | 'refusal'> {
-  /** Why the connection cannot succeed until an operator intervenes. Nodes before 0.2.0 omit it. */
-  readonly refusal?: string | null;
-}
+export interface Target extends Omit<TargetStatus, 'sources'> {}
 
 /** The fields of a store's status that `Status` declares as they are. */
 type CommonStatus = Omit<
@@ -153,7 +150,7 @@ type CommonStatus = Omit<
 
 /** The response of `GET /v1/status`. It has more fields than are declared here; see docs/reference/HTTP.md. */
 export interface Status extends CommonStatus {
-  /** What will stop the node or its cluster, worst first. Absent for a directory, a user token and older nodes. */
+  /** What will stop the node or its cluster, worst first. Absent for a directory and a user token. */
   readonly warnings?: readonly Warning[];
   /** Absent while agreement is off. */
   readonly agreement?: AgreementReport;
@@ -171,10 +168,10 @@ export interface Status extends CommonStatus {
   readonly feeds?: readonly FeedStatus[];
   /** Present if the member takes backups by itself. User tokens do not see it. */
   readonly backups?: BackupsStatus;
-  /** The number of leaves that `leaves()` lists. Present with `spaces`, except on older nodes. */
+  /** The number of leaves that `leaves()` lists. Present with `spaces`. */
   readonly leafCount?: number;
   readonly role: 'member' | 'leaf';
-  /** A wall-clock problem that is current or occurred within the last day. Older nodes omit it. */
+  /** A wall-clock problem that is current or occurred within the last day. */
   readonly clockTrouble?: Pick<ClockTrouble, 'kind' | 'offsetMs'> | null;
   readonly members: readonly Member[];
   /** Null for a read-only view of a directory, where no node is running. */
@@ -307,6 +304,6 @@ export interface Usage {
   readonly countedMs: number | null;
   /** The size of the data directory. Null for a store in memory. */
   readonly diskBytes: number | null;
-  /** An estimate of what `hearsay compact` would free. Null if unknown. Earlier releases omit it. */
-  readonly reclaimableBytes?: number | null;
+  /** An estimate of what `hearsay compact` would free. Null if unknown. */
+  readonly reclaimableBytes: number | null;
 }

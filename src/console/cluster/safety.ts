@@ -112,9 +112,7 @@ function safetyOfMember({ vertices, far }: Graph, hasQuietLinks: boolean): Safet
       advice: 'Keep the members running until the lag is zero.',
     };
   }
-  // Above 50 members, a node of 0.5.0 or earlier neither dials nor watches every member. So a missing link is reported
-  // only if this node watches that member, which then has a `state`.
-  const indirect = peers.filter(({ reach, peer }) => reach === 'indirect' && (peer?.state ?? null) !== null);
+  const indirect = peers.filter(({ reach }) => reach === 'indirect');
   if (indirect.length === 0) return { level: 'ok', sentence: `${copies('All writes')}.` };
   return {
     level: 'warn',

@@ -133,7 +133,7 @@ export interface ReplicaStatus {
   readonly node: string;
   readonly name: string;
   readonly role: Role;
-  /** The release of hearsay that the node runs. Absent in a named space, for a directory, and on older nodes. */
+  /** The release of hearsay that the node runs. Absent in a named space, and for a directory. */
   readonly release?: string;
   /** 16 hexadecimal digits; null before the first write of this run. */
   readonly actor: string | null;

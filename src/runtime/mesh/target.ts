@@ -105,7 +105,7 @@ export interface TargetStatus {
    * docs/reference/ERRORS.md. It is `Timeout` if nothing has answered, `NoAnswer` if the machine has accepted the connection but
    * the node has not answered, and `OtherNode` if a different node has.
    */
-  readonly failedAt?: readonly { readonly address: string; readonly code: string }[];
+  readonly failedAt: readonly { readonly address: string; readonly code: string }[];
   /** The reason if the peer refuses this node until an operator fixes something, else null. */
   readonly refusal: string | null;
   /** Milliseconds until the next attempt, or null if none is scheduled. */

@@ -2,7 +2,7 @@
  * Refuses another body under an idempotency key that this member has passed to the voters. They know only the request's
  * id, and would answer with the outcome of the first body.
  *
- * Known limit: the keys are in one member's memory. The id cannot include the body, because members of earlier releases
+ * Known limit: the keys are in one member's memory. The id cannot include the body, because members of 0.6.0
  * would then execute a retry again.
  */
 import { keyReused, OPERATION_TTL_MS } from '../../../core/quorum/operations.ts';

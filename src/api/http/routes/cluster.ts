@@ -100,7 +100,7 @@ const TARGET = object({
   addresses: list(TEXT),
   failures: COUNT,
   lastError: orNull(TEXT),
-  'failedAt?': list(object({ address: TEXT, code: TEXT })),
+  failedAt: list(object({ address: TEXT, code: TEXT })),
   refusal: orNull(TEXT),
   nextAttemptMs: orNull(NUMBER),
 });

@@ -125,7 +125,7 @@ export const MAINTENANCE_ROUTES: readonly Route[] = [
      * expiry. A stock that exists keeps its amount, and counts in `keptStocks` if that differs. By default, stocks need a quorum.
      *
      * An item of type `row` has only `key`, `names` and `values`. It stands for one register item per name, with that
-     * name as its only field. Each value counts as an item, in the limit and in the response. Release 0.2.0 refuses it.
+     * name as its only field. Each value counts as an item, in the limit and in the response.
      * A row of a collection needs `id` among the names, and `keep: "types"` if it has a counter, stock or set.
      */
     summary: 'Import exported items in one batch, skipping those that already match',
@@ -358,7 +358,7 @@ async function exportItems(call: Call): Promise<Answer> {
   // A wider prefix selects all that the caller may read under it.
   if (!within?.some((each) => each.startsWith(prefix))) checkKey(caller, prefix, false, true);
   const files = !query.has('files') || query.flag('files');
-  // An older release refuses version 2 before it imports anything. It still reads an export without contents.
+  // Only an export with contents has version 2.
   const version = files && (await storedFilesOf(store)?.mayHaveFiles(prefix)) ? 2 : 1;
   return { bytes: lines(version, store.export({ prefix, within, files, signal: signal() })) };
 }
@@ -380,7 +380,7 @@ async function* lines(version: number, items: AsyncIterable<ExportedItem>): Asyn
       else if (isContents) files.lines++;
       if (!lacksContents && (isContents ? endsLoser(item) : followsContents)) files.whole++;
       followsContents = isContents && !endsLoser(item);
-      // An older release would refuse a losing file without its hashes.
+      // A losing file cannot be imported without its hashes.
       if (lacksContents && isContents) continue;
       text += `${JSON.stringify(toJson(item as unknown as Value))}\n`;
       count++;

@@ -223,7 +223,7 @@ export const SPACES_ROUTES: readonly Route[] = [
     /**
      * `members` counts each member's slots: `owned`, `ready`, `pending`, `draining`, and `alone` (no other reachable
      * member serves them). It also has each member's [`standing`](docs/reference/CLI.md#hearsay-placement),
-     * `isReachable`, `weight` and `zone` (null for an older release). Each of `moves` names a `slot`, the `node` that
+     * `isReachable`, `weight` and `zone` (null until the member has announced itself). Each of `moves` names a `slot`, the `node` that
      * gains it (`direction: "in"`), loses it (`"out"`, `"removed"`) or has yet to adopt the number of copies
      * (`"copies"`), and the members that it `waitsFor`. `unavailableSlots` have too few reachable holders for a quorum
      * read. In `oneZoneSlots`, one zone holds a write quorum. `local` counts this member's copies.

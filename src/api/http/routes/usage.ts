@@ -17,9 +17,9 @@ const USAGE = object(
     keys: { ...orNull(COUNT), description: 'The number of keys. A lower bound while `countedMs` is null.' },
     countedMs: { ...orNull(COUNT), description: 'When the keys were counted. Null during the first count.' },
     diskBytes: { ...orNull(COUNT), description: 'The size of the data directory. Null for a store in memory.' },
-    'reclaimableBytes?': {
+    reclaimableBytes: {
       ...orNull(COUNT),
-      description: 'An estimate of what `hearsay compact` would free. Null if unknown. Earlier releases omit it.',
+      description: 'An estimate of what `hearsay compact` would free. Null if unknown.',
     },
   },
   { title: 'Usage', description: 'All fields are null for a token that may read only some prefixes.' },

@@ -39,8 +39,7 @@ export interface ForwardedRequest {
 
 export interface Head {
   readonly kind: 'whole' | 'bytes' | 'events';
-  /** Absent from earlier versions, which send only 200. */
-  readonly status?: number;
+  readonly status: number;
   readonly headers: Readonly<Record<string, string>>;
 }
 

@@ -25,7 +25,7 @@ export interface HappenedTake extends DeviceNamed {
   readonly atMs: number;
   /** The id of that replica. */
   readonly holder: string;
-  /** Its node name, or null if that is not known. Absent in the answers of releases up to 0.4.0. */
+  /** Its node name, or null if that is not known. */
   readonly name?: string | null;
   readonly amount: number;
   /** The first 4 keys of its batch, such as that of an order, without those whose stocks the batch changed. */

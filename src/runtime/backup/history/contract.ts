@@ -35,7 +35,7 @@ export interface BackupsStatus {
   readonly isFailing: boolean;
   /** The last failure since the node started, or null. */
   readonly failure: { readonly code: string; readonly message: string; readonly atMs: number } | null;
-  /** Whether the backups are on the file system of the data directory, and would be lost with it. Older nodes omit it. */
+  /** Whether the backups are on the file system of the data directory, and would be lost with it. */
   readonly isOnDataDisk?: boolean;
 }
 

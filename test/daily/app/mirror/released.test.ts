@@ -1,10 +1,7 @@
-/** The mirror's tables and the members of the first release with feeds, together with this one. */
-import { writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
+/** The tables that the first release with a mirror has written. */
 import { beforeAll, describe, expect, test } from 'vitest';
 import type { mirror } from '../../../../src/app/mirror/index.ts';
-import { open, restore } from '../../../../src/index.ts';
-import { eventually } from '../../../support/eventually.ts';
+import { open } from '../../../../src/index.ts';
 import { QUIET, startMirror, withPostgres } from '../../../support/servers/mirror.ts';
 import { hasPostgres } from '../../../support/servers/postgres.ts';
 import { buildRelease, hasRelease } from '../../../support/releases/released.ts';
@@ -44,21 +41,5 @@ describe.skipIf(!hasPostgres || !hasRelease(RELEASE))(`with ${RELEASE}`, () => {
     await sql('DROP TABLE hearsay.mirror_state');
     await startMirror(store, options).done;
     expect([await rows(), await sql('SELECT _parked FROM hearsay.mirror_problems')]).toEqual([expected, []]);
-  });
-
-  test('its member accepts the hello of a restored member', async () => {
-    const [file, dir, listen] = [join(temporaryDir(), 'backup'), temporaryDir(), { port: 0, console: false }];
-    await using lost = await open({ dir: temporaryDir(), listen });
-    await lost.spaces.enable();
-    await lost.register('k').set(1);
-    await writeFile(file, lost.spaces.backup());
-    await lost.close();
-    await restore({ dir, files: [file], keepId: true });
-    await using restored = await open({ dir, listen, alone: true });
-    await expect(startMirror(restored, { to: (await newDatabase()).to, once: true }).done).rejects.toThrow(
-      'Finish the restore',
-    );
-    await using old = await released.open({ storage: 'memory', listen, join: [restored.address as string] });
-    await eventually(() => expect(old.register('k').get()).toBe(1));
   });
 });

@@ -701,7 +701,9 @@ describe('the routes', () => {
     const asked: Parameters<Fetch>[] = [];
     const fetch: Fetch = async (...each) => {
       asked.push(each);
-      return new Response('{"items": [],"fields":[], "values": [], "left": [], "next": null}');
+      // `several` needs an item for each key.
+      const items = /^POST .*\/rows$/.test(name) ? [null] : [];
+      return Response.json({ items, fields: [], values: [], left: [], next: null, release: '0.6.0' });
     };
     await call(new Client('https://nas.lan', { fetch }));
     const [url = '', init] = asked[0] ?? [];

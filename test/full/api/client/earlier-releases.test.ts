@@ -1,63 +1,134 @@
-/** A session keeps the order of its writes when the client has to repeat one for a node of an earlier release. */
-import { expect, test } from 'vitest';
-import { Client, type Fetch } from '../../../../src/api/client/index.ts';
-import { collection, defineCollection } from '../../../../src/app/collections/index.ts';
-import { afterEachTidy, openStore } from '../../../support/stores.ts';
+/** The client and the command work with a member of the previous release, in both directions, and refuse an older member. */
+import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { describe, expect, test } from 'vitest';
+import * as client from '../../../../src/api/client/index.ts';
+import * as collections from '../../../../src/app/collections/index.ts';
+import * as hearsay from '../../../../src/index.ts';
+import { collect } from '../../../support/collect.ts';
+import { run } from '../../../support/processes/cli-process.ts';
+import { buildRelease, hasRelease, type Version } from '../../../support/releases/released.ts';
+import { afterEachTidy, later, temporaryDir } from '../../../support/stores.ts';
 
 afterEachTidy();
 
-/** A session with a node that refuses every request whose URL or body contains `unknown`. */
-async function sessionWithout(unknown: string) {
-  const node = await openStore({ storage: 'memory', listen: { port: 0 } });
-  const refused: string[] = [];
-  const send = fetch as unknown as Fetch;
-  const refusing: Fetch = async (url, init) => {
-    if (!`${url}`.includes(unknown) && !JSON.stringify(init.body ?? '').includes(unknown)) return send(url, init);
-    refused.push(`${init.method}`);
-    return Response.json({ code: 'InvalidRequest', detail: `Unknown field '${unknown}'.` }, { status: 400 });
-  };
-  return { node, refused, session: new Client(`http://127.0.0.1:${node.port}`, { fetch: refusing }).session() };
+const PREVIOUS = '0.6.0';
+const CURRENT = { ...hearsay, ...client, ...collections };
+type Library = typeof CURRENT;
+
+const libraryOf = async (release: Version | 'current'): Promise<Library> =>
+  release === 'current'
+    ? CURRENT
+    : buildRelease(release).load<Library>('hearsay', 'hearsay/client', 'hearsay/collections');
+
+function schemaOf({ defineCollection, ref }: Library) {
+  const lists = defineCollection('lists', { name: '' }, { trash: false });
+  const fields = { title: '', rank: 0, list: ref(lists, { onDelete: 'cascade' }) };
+  return { lists, tasks: defineCollection('tasks', fields, { indexes: ['rank'], search: ['title'] }) };
 }
 
-test('the delete of a row comes before its next insert', async () => {
-  const { node, refused, session } = await sessionWithout('row=');
-  const rows = collection(session, defineCollection('tasks', { title: '', note: '' }));
-  await rows.insert({ id: 'a', title: 'old', note: 'old' });
-  await Promise.all([rows.delete('a'), rows.insert({ id: 'a', title: 'new' })]);
-  expect([refused, node.map('tasks/a').toObject()]).toEqual([['DELETE'], { id: 'a', title: 'new', note: '' }]);
+async function memberOf(release: Version | 'current') {
+  const library = await libraryOf(release);
+  const allow = { insert: () => true, update: () => true, delete: () => true };
+  const { lists, tasks } = schemaOf(library);
+  const store = await library.open({
+    dir: temporaryDir(),
+    key: library.generateKey(),
+    listen: { port: 0, console: false },
+    validate: [library.rowRules(lists, allow), library.rowRules(tasks, allow)],
+  });
+  later(() => store.close());
+  const token = await store.createToken({ name: 'test', mode: 'admin' });
+  return { store, url: `http://127.0.0.1:${store.port}`, token };
+}
+
+describe.skipIf(!hasRelease(PREVIOUS)).each([
+  ['current', PREVIOUS],
+  [PREVIOUS, 'current'],
+] as const)('%s calls a member of %s', (caller, member) => {
+  test('the client writes and reads values, rows and a feed', async () => {
+    const [library, { store, url, token }] = [await libraryOf(caller), await memberOf(member)];
+    const remote = new library.Client(url, { token });
+    expect((await remote.status()).node).toBe(store.status().node);
+
+    await remote.register('a/../b').set(1);
+    await remote.list('queue').push('old');
+    await remote.map('queue').set('owner', 'ann');
+    await remote.list('queue').clear();
+    expect([store.register('a/../b').get(), store.map('queue').toObject()]).toEqual([1, { owner: 'ann' }]);
+    const exported = await collect(await remote.export('a/', { files: false }));
+    expect(Buffer.concat(exported).toString()).toContain('"a/../b"');
+
+    const schema = schemaOf(library);
+    const [lists, tasks] = [library.collection(remote, schema.lists), library.collection(remote, schema.tasks)];
+    await lists.insert({ id: 'home' });
+    for (const [rank, id] of ['tea', 'milk', 'salt'].entries())
+      await tasks.insert({ id, title: id, rank, list: 'home' });
+    await tasks.update('milk', { rank: 9 });
+    await tasks.delete('salt');
+    expect(await tasks.query({ orderBy: ['rank', 'desc'] })).toMatchObject([{ id: 'milk' }, { id: 'tea' }]);
+    expect(await tasks.query({ search: 'te' })).toMatchObject([{ id: 'tea' }]);
+    await lists.delete('home');
+    expect([...store.keys()]).toEqual(['a/../b', 'queue']);
+
+    await remote.agreement.init();
+    await using feed = remote.feed('audit', { prefix: 'a/', changesMax: 10 });
+    for await (const batch of feed) {
+      const change = batch.changes.find(({ type }) => type === 'set');
+      if (change === undefined) await batch.ack();
+      else return expect(change).toMatchObject({ key: 'a/../b', value: 1 });
+    }
+    expect.fail('The feed has ended.');
+  });
+
+  test('the command writes, imports, lists and diagnoses', async () => {
+    const { store, url, token } = await memberOf(member);
+    const program = caller === 'current' ? undefined : buildRelease(caller).program;
+    const command = async (...args: string[]): Promise<string> => {
+      const { code, out, err } = await run(args, { program, env: { HEARSAY_URL: url, HEARSAY_TOKEN: token } });
+      expect(code, err).toBe(0);
+      return out;
+    };
+    const file = join(temporaryDir(), 'tasks.csv');
+    await writeFile(file, 'id,title,list\ntea,Buy tea,Home\n');
+    await store.batch(() => {
+      void store.map('lists/home').set('id', 'home');
+      void store.map('lists/home').set('name', 'Home');
+    });
+    await command('set', 'greeting', 'hello');
+    await command('import', file, '--collection', 'tasks', '--lookup', 'list=name');
+    expect(store.map('tasks/tea').toObject()).toMatchObject({ title: 'Buy tea', list: 'home' });
+    expect(await command('ls')).toContain('greeting');
+    expect(await command('export')).toContain('Buy tea');
+    expect(await command('token', 'issue', 'ann', '--write', 'ann/')).toMatch(/^ht1_/);
+    expect(await command('status')).toContain(store.status().node);
+  });
 });
 
-test('the insert of a row with a default comes before its update', async () => {
-  const { node, refused, session } = await sessionWithout('isDefault');
-  const set = (field: string, value: string) => ({ field, type: 'register', op: 'set', value }) as const;
-  await Promise.all([
-    session.rows.insert('tasks/a', [{ ...set('title', ''), isDefault: true }]),
-    session.rows.update('tasks/a', [set('title', 'new')]),
-  ]);
-  expect([refused, node.map('tasks/a').get('title')]).toEqual([['POST'], 'new']);
+test.skipIf(!hasRelease('0.5.0'))('a member before the previous release is refused with a remedy', async () => {
+  const { url, token } = await memberOf('0.5.0');
+  await expect(new client.Client(url, { token }).status()).rejects.toMatchObject({ code: 'VersionMismatch' });
+  for (const name of ['status', 'ls', 'export'])
+    expect(await run([name], { env: { HEARSAY_URL: url, HEARSAY_TOKEN: token } })).toMatchObject({
+      code: 1,
+      out: '',
+      err: expect.stringContaining('Upgrade it to 0.6.0'),
+    });
 });
 
-test('the clearing of a list comes before its next item', async () => {
-  const { node, refused, session } = await sessionWithout('type=list');
-  const list = session.list('queue');
-  await list.push('old');
-  await Promise.all([list.clear(), list.push('new')]);
-  expect([refused, node.list('queue').slice()]).toEqual([['DELETE'], ['new']]);
-  await expect(list.clear(null as never)).rejects.toThrow(TypeError);
-});
-
-test('writes that wait for their turn keep the options of their call', async () => {
-  const { node, session } = await sessionWithout('row=');
+test('the writes of a session keep their order, and the options of their call', async () => {
+  const { store, url, token } = await memberOf('current');
+  const { rows } = new client.Client(url, { token }).session();
   const options = { idempotencyKey: '' };
   const writeEach = (name: string, write: (key: string) => Promise<unknown>) =>
-    Promise.all(
-      ['tasks/a', 'tasks/b'].map((key) => {
-        options.idempotencyKey = `${name}:${key}`;
-        return write(key);
-      }),
-    );
-  await writeEach('insert', (key) => session.rows.insert(key, [], options));
-  expect([...node.keys()]).toEqual(['tasks/a', 'tasks/b']);
-  await writeEach('delete', (key) => session.rows.delete(key, options));
-  expect([...node.keys()]).toEqual([]);
+    ['notes/a', 'notes/b'].map((key) => {
+      options.idempotencyKey = `${name}:${key}`;
+      return write(key);
+    });
+  await Promise.all([
+    ...writeEach('insert', (key) => rows.insert(key, [], options)),
+    ...writeEach('delete', (key) => rows.delete(key, options)),
+    rows.insert('notes/b', []),
+  ]);
+  expect([...store.keys()]).toEqual(['notes/b']);
 });

@@ -1,10 +1,9 @@
-/** Search with large batches, over HTTP and across spaces, in any version of Unicode, and beside an older release. */
+/** Search with large batches, over HTTP and across spaces, in any version of Unicode, and in the store of an older release. */
 import { createHash } from 'node:crypto';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { Client } from '../../../../src/api/client/index.ts';
 import * as collections from '../../../../src/app/collections/index.ts';
 import { IndexManager } from '../../../../src/app/collections/indexes/index-manager.ts';
-import { MemberIndexes } from '../../../../src/app/collections/indexes/member-indexes.ts';
 import { keysIn, wordsOf } from '../../../../src/app/collections/search/words.ts';
 import { IndexSets } from '../../../../src/core/replica/data/index-sets.ts';
 import type { open, Store } from '../../../../src/index.ts';
@@ -156,18 +155,17 @@ test('the keys of every character are the same in every version of Unicode', () 
 const RELEASE = '0.3.0';
 
 test.skipIf(!hasRelease(RELEASE))(
-  'the stores, clients and members of an older release',
+  'the index of words in the store of an older release',
   { timeout: 120_000 },
   async () => {
     const dir = temporaryDir();
-    type Exports = typeof collections & { open: typeof open; Client: typeof Client };
-    const old = await buildRelease(RELEASE).load<Exports>('hearsay', 'hearsay/client', 'hearsay/collections');
+    type Exports = typeof collections & { open: typeof open };
+    const old = await buildRelease(RELEASE).load<Exports>('hearsay', 'hearsay/collections');
     const oldNotes = old.defineCollection('notes', FIELDS, OPTIONS);
     const oldStore = await old.open({ dir, ...SERVING, validate: old.rowRules(oldNotes, {}) });
     later(() => oldStore.close());
     for (const id of ['가방', 'tea', '★']) await old.collection(oldStore, oldNotes).insert({ id, text: id });
     const [oldHead] = indexKeysOf(oldStore);
-    expect(idsOf(await collection(new Client(urlOf(oldStore)), notes).query({ search: '갑' }))).toEqual(['가방']);
     await oldStore.close();
 
     const store = await openStore({ dir, ...SERVING });
@@ -175,40 +173,23 @@ test.skipIf(!hasRelease(RELEASE))(
     await indexed(store);
     expect(cold(store, { search: '★' })).toEqual({ result: ['★'], rowCount: 1 });
     expect(indexKeysOf(store)).not.toContain(oldHead);
-    const reads = vi.spyOn(MemberIndexes.prototype, 'read');
-    const oldClient = old.collection(new old.Client(urlOf(store)), oldNotes);
-    for (const search of ['tea', '가방']) expect(idsOf(await oldClient.query({ search }))).toEqual([search]);
-    expect(await oldClient.count({ where: { n: 0 } })).toBe(3);
-    expect(reads.mock.results.map(({ value }) => value !== undefined)).toEqual([true, false, true]);
   },
 );
 
 test.skipIf(!hasRelease('0.4.0'))('an index whose words a symbol has joined', { timeout: 120_000 }, async () => {
   const dir = temporaryDir();
-  type Exports = typeof collections & { open: typeof open; Client: typeof Client };
-  const old = await buildRelease('0.4.0').load<Exports>('hearsay', 'hearsay/client', 'hearsay/collections');
+  type Exports = typeof collections & { open: typeof open };
+  const old = await buildRelease('0.4.0').load<Exports>('hearsay', 'hearsay/collections');
   const oldNotes = old.defineCollection('notes', FIELDS, OPTIONS);
-  const found: string[] = [];
-  // The releases take turns, as the tabs of one store do when the leader changes.
-  for (const id of ['a', 'b']) {
-    const oldStore = await old.open({ dir, ...SERVING, validate: old.rowRules(oldNotes, {}) });
-    later(() => oldStore.close());
-    await old.collection(oldStore, oldNotes).insert({ id, text: 'Acme™Widget' });
-    found.push(id);
-    expect(old.collection(oldStore, oldNotes).query({ search: 'acme™' }).ids.get()).toEqual(found);
-    expect(idsOf(await collection(new Client(urlOf(oldStore)), notes).query({ search: 'widget' }))).toEqual(found);
-    await oldStore.close();
+  const oldStore = await old.open({ dir, ...SERVING, validate: old.rowRules(oldNotes, {}) });
+  later(() => oldStore.close());
+  await old.collection(oldStore, oldNotes).insert({ id: 'a', text: 'Acme™Widget' });
+  expect(old.collection(oldStore, oldNotes).query({ search: 'acme™' }).ids.get()).toEqual(['a']);
+  await oldStore.close();
 
-    const store = await openStore({ dir, ...SERVING });
-    expect(cold(store, { search: 'widget' }).result).toEqual(found);
-    await collection(store, notes).insert({ id: `${id}2`, text: 'Acme™Widget' });
-    found.push(`${id}2`);
-    await indexed(store);
-    expect(cold(store, { search: 'widget' }).result).toEqual(found);
-    const reads = vi.spyOn(MemberIndexes.prototype, 'read');
-    const oldClient = old.collection(new old.Client(urlOf(store)), oldNotes);
-    expect(idsOf(await oldClient.query({ search: 'acme™' }))).toEqual(found);
-    expect(reads.mock.results.at(-1)?.value).toBeDefined();
-    await store.close();
-  }
+  const store = await openStore({ dir, ...SERVING });
+  expect(cold(store, { search: 'widget' }).result).toEqual(['a']);
+  await collection(store, notes).insert({ id: 'b', text: 'Acme™Widget' });
+  await indexed(store);
+  expect(cold(store, { search: 'widget' }).result).toEqual(['a', 'b']);
 });

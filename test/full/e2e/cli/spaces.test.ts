@@ -210,7 +210,6 @@ test('moves are grouped by member, and each problem names its members', () => {
   expect(placementLines(status).map((line) => line.replace(/(?<=\.) .*/, '').replace(/ +/g, ' '))).toEqual([
     '! 400 moves are stuck on unreachable members: "bob\\u001b".',
     '! Each space needs 3 copies, but only 2 members can own slots.',
-    '! Members run a version too old to own slots: cem.',
     'spaces each on 3 members; 5 stored here, 1 loaded, 2 guest copies',
     'placement 1,000 moves left',
     '',
