@@ -57,13 +57,6 @@ export type RecordEdit = Exclude<FieldEdit, StockEdit>;
 export const isStockEdit = (edit: FieldEdit): edit is StockEdit => edit.type === 'stock';
 export const isRecordEdit = (edit: FieldEdit): edit is RecordEdit => edit.type !== 'stock';
 
-/**
- * Whether the edit needs `~edited` beside it. A take from a stock does not, because it leaves no value in a row that
- * was deleted concurrently. With the flag, a write rule could refuse the take as an edit of a deleted row. That would
- * refuse its whole batch, which may also hold a customer's order.
- */
-export const marksRow = ({ op }: FieldEdit): boolean => op !== 'take';
-
 /** Throws `PathTooLong`, `InvalidAmount`, and the errors of a register's `set`. */
 export function editOf(map: Path, { field, type, op, value, isDefault }: RecordEdit): Edit {
   const path = typed(fieldPrefix(map, field), type);
@@ -78,14 +71,19 @@ export function editOf(map: Path, { field, type, op, value, isDefault }: RecordE
 const registerSuffixes = new Map<string, Path>();
 const REGISTER_SUFFIXES_MAX = 1_000;
 
-/** Returns a register for `editsOfRegisters`. Throws like `editOf`. */
-export function rowRegisterOf(name: string, value: Value, isDefault = false): RowRegister {
+/** Like `suffixOf`, for a register. */
+export function registerSuffixOf(name: string): Path {
   let suffix = registerSuffixes.get(name);
   if (suffix === undefined) {
     if (registerSuffixes.size >= REGISTER_SUFFIXES_MAX) registerSuffixes.clear();
     registerSuffixes.set(name, (suffix = suffixOf(name, 'register')));
   }
-  return { suffix, body: encodeValue(value), isDefault };
+  return suffix;
+}
+
+/** Returns a register for `editsOfRegisters`. Throws like `editOf`. */
+export function rowRegisterOf(name: string, value: Value, isDefault = false): RowRegister {
+  return { suffix: registerSuffixOf(name), body: encodeValue(value), isDefault };
 }
 
 /**

@@ -11,7 +11,7 @@ import { isStockField } from '../../../crdts/stocks/stock-path.ts';
 import type { Copy } from '../../api/store/space/moved-copies.ts';
 import type { StoredRefusal } from '../../api/store/space/refusals.ts';
 import { batchOf, type RefusedRecord } from '../../core/cluster/notices.ts';
-import { isCascading } from '../collections/relations/relations.ts';
+import { isCascading } from '../../core/schema/row-state.ts';
 import type { Definition } from '../collections/schema/definition.ts';
 
 const placeOf = ({ key, fields, element }: RefusedRecord): string =>

@@ -2,24 +2,21 @@
 import { Opaque } from '../../../crdts/handles/opaque.ts';
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import { removalsUnder } from '../../../crdts/handles/host.ts';
-import { endOfName, type Path } from '../../../crdts/encoding/path.ts';
+import type { Path } from '../../../crdts/encoding/path.ts';
 import type { Edit } from '../../../crdts/records/records.ts';
 import {
-  EDITED_SUFFIX,
   editOf,
   editsOfInsert,
   type FieldEdit,
   isId,
   isRecordEdit,
   isStockEdit,
-  marksRow,
   refuseTakes,
   type StockEdit,
   suffixOf,
 } from '../../../crdts/rows/row-layout.ts';
 import { StockHandle } from '../../../crdts/stocks/stock.ts';
 import { sealsOf } from '../../../crdts/stocks/stock-records.ts';
-import { turnOn } from '../../../crdts/types/toggle.ts';
 import { hubOf } from '../live/hub.ts';
 import { type Live, LiveValue } from '../live/live.ts';
 import { share } from '../live/sharing.ts';
@@ -27,6 +24,7 @@ import { overLeftovers } from '../../core/replica/outcomes/lost-rows.ts';
 import type { Receipt, Write } from '../../runtime/node/write.ts';
 import type { AppStore } from '../../api/store/app-store.ts';
 import type { WritingHost } from '../../api/store/space/store-host.ts';
+import { editsOfUpdate, rowExists } from '../../core/schema/row-changes.ts';
 import { liveCount, liveSum } from './queries/aggregates.ts';
 import { liveProblems, onChange, type RowChange } from './reading/changes.ts';
 import { type Conflicts, liveConflicts, resolveEdits } from './reading/conflicts.ts';
@@ -70,7 +68,7 @@ import { Readings } from './reading/readings.ts';
 import { isRemote, type Remote, RemoteCollection } from './remote/remote-collection.ts';
 import type { Problem, TrashedRow } from './reading/rows.ts';
 import type { Table } from './reading/table.ts';
-import { checkIdIsFree, liveTrash, purgeRow, purgeRows, restoreRow, trashRow } from './writing/trash.ts';
+import { checkIdIsFree, liveTrash, purgeMany, purgeOne, restoreRow, trashRow } from './writing/trash.ts';
 import { warnOfUndefined } from './queries/undefined-filter.ts';
 import { type Duplicate, claimantsOf, liveDuplicates } from './relations/unique.ts';
 import { checkedHostOf } from '../live/source.ts';
@@ -331,8 +329,7 @@ export class Collection<F extends Fields> extends Opaque {
     // The view may still show a row that is deleted in the store.
     const mayExist = removals.length > 0 || (mayBeUsed && this.#table.exists(id));
     if (mayExist) checkIdIsFree(this.#table, id);
-    if (mayExist && this.#table.current(id) !== undefined)
-      throw new HearsayError('RowExists', `${definition.name} already has a row ${id}. Use update().`, { id });
+    if (mayExist && this.#table.current(id) !== undefined) throw rowExists(definition.name, id);
     checkEdits(this.#parts, 'insert', id, fields);
     keepTitles(this.#parts, id, fields);
     if (definition.isOrdered || after !== undefined)
@@ -409,14 +406,14 @@ export class Collection<F extends Fields> extends Opaque {
    * Deletes a row of the trash for good, with its documents and files. Members then remove its children. It cannot be undone, and
    * does nothing if the row is not in the trash. Throws `InvalidOption` inside a batch or without a trash, and the errors of any write.
    */
-  readonly purge = (id: string): Write => purgeRow(this.#host, this.#readable, id);
+  readonly purge = (id: string): Write => purgeOne(this.#host, this.#readable, id);
 
   /**
    * Purges many rows, as to empty the trash, and notifies each live value once. It writes batches of up to 100 rows, and resolves
    * with their receipts. A member refuses each batch as a whole. Throws like `purge`.
    */
   readonly purgeMany = (ids: readonly string[]): Promise<Receipt[]> =>
-    Promise.all(purgeRows(this.#host, this.#readable, ids));
+    Promise.all(purgeMany(this.#host, this.#readable, ids));
 
   /** Internal. */
   targetOf(id: string): Target {
@@ -446,7 +443,8 @@ export class Collection<F extends Fields> extends Opaque {
       this.#noteSkipped(target, given, edits);
       if (!this.#table.exists(id)) return refuseTakes(this.definition.name, id, stocks);
       this.#changeStocks(map, stocks);
-      if (fields.some(marksRow)) void this.#host.write([...edits, turnOn(map + EDITED_SUFFIX, 0)]);
+      const flagged = editsOfUpdate(map, edits, stocks);
+      if (flagged.length > 0) void this.#host.write(flagged);
     };
     const attempt = (): Write => this.#parts.moves.around(id, edits, () => this.#host.batch(compose));
     return this.#host.taking?.(attempt) ?? attempt();
@@ -468,9 +466,7 @@ export class Collection<F extends Fields> extends Opaque {
 
   #edit(id: string, edits: readonly Edit[]): Write {
     if (edits.length === 0 || !this.#table.exists(id)) return this.#host.write([]);
-    // A move may give positions to other rows too.
-    const maps = new Set(edits.map(({ path }) => path.slice(0, endOfName(path, 0) + 1)));
-    return this.#host.write(edits.concat(Array.from(maps, (map) => turnOn(map + EDITED_SUFFIX, 0))));
+    return this.#host.write(editsOfUpdate(this.#table.pathOf(id), edits));
   }
 
   #place(id: string, after: string | null | undefined): Edit[] {

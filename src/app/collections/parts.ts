@@ -2,6 +2,7 @@
 import type { FieldEdit } from '../../../crdts/rows/row-layout.ts';
 import type { Hub } from '../live/hub.ts';
 import { hostOf } from '../../../crdts/handles/host-owner.ts';
+import { isCascading, leadsToTrash, parentIdOf } from '../../core/schema/row-state.ts';
 import { WeakCache } from '../live/weak-cache.ts';
 import type { Definition } from './schema/definition.ts';
 import { Indexes } from './indexes/finder.ts';
@@ -13,7 +14,6 @@ import { OrphanFiles } from './orphans/orphan-files.ts';
 import { OrphanRows } from './orphans/orphan-rows.ts';
 import { Orphans } from './orphans/orphans.ts';
 import { parentsOf } from './relations/parents.ts';
-import { isCascading, parentIdOf } from './relations/relations.ts';
 import { writtenIn } from './relations/unique-groups.ts';
 import { outlineOf } from './schema-description/outline.ts';
 import { Table } from './reading/table.ts';
@@ -83,8 +83,4 @@ export function keepTitles({ table, titles }: Parts, id: string, edits: readonly
 }
 
 /** True if the collection has a trash, or refers to one that has, also through others. */
-export function mayBePurged(definition: Definition): boolean {
-  const reached = new Set([definition]);
-  for (const { references } of reached) for (const { parent } of references) reached.add(parent);
-  return [...reached].some(({ trash }) => trash !== undefined);
-}
+export const mayBePurged = (definition: Definition): boolean => leadsToTrash(definition, () => true);

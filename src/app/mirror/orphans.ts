@@ -1,5 +1,5 @@
 /**
- * Applies references as the app does (src/app/collections/relations/relations.ts): a table has no orphans, and a clearing reference to
+ * Applies references as the app does (src/core/schema/row-state.ts): a table has no orphans, and a clearing reference to
  * a missing row is NULL. When a row comes or goes, the same transaction writes the rows below it again, from their copies.
  * A row in the trash is missing like a deleted one (references.ts), and the rows that it hides have no problems.
  *

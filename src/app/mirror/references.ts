@@ -5,11 +5,18 @@
  * name in a `Copy` (related-rows.ts). orphans.ts says what the mirror does with links.
  */
 import type { TypeName } from '../../../crdts/encoding/path.ts';
-import { ID, isId, isTrashMark, TRASHED } from '../../../crdts/rows/row-layout.ts';
+import { ID, PURGED } from '../../../crdts/rows/row-layout.ts';
 import type { KeyDeleted, KeySet, KeyUnreadable } from '../../core/feed/change.ts';
-import type { Definition } from '../collections/schema/definition.ts';
+import {
+  isAbsent,
+  isCascading,
+  leadsToTrash,
+  parentIdOf,
+  placeOf,
+  type RowSource,
+} from '../../core/schema/row-state.ts';
+import type { Definition, Reference } from '../collections/schema/definition.ts';
 import { own } from '../collections/schema/equality.ts';
-import { isCascading } from '../collections/relations/relations.ts';
 import { escaped } from './cells.ts';
 import { patternOf } from './names.ts';
 
@@ -34,8 +41,8 @@ export class References {
   readonly traits: readonly unknown[];
   /** The names of the collections with a trash, also of those without a table. */
   readonly trashes: readonly string[];
-  /** The collections that have a trash, or cascade from one that has. */
-  readonly #hideable: ReadonlySet<Definition>;
+  /** The references through which a trash can hide a row. */
+  readonly #hiding: ReadonlySet<Reference>;
   /** All referenced collections, also those without a table. */
   readonly #parents: readonly Definition[];
   readonly #patterns: ReadonlyMap<Definition, RegExp | undefined>;
@@ -45,8 +52,8 @@ export class References {
     for (const { references } of all) for (const { parent } of references) all.add(parent);
     const references = [...all].flatMap((definition) => definition.references);
     this.traits = references.map((each) => [each.child.name, each.column.storedName, each.parent.name, each.onDelete]);
-    this.trashes = [...all].filter(hasTrash).map(({ name }) => name);
-    this.#hideable = new Set([...all].filter((definition) => withAncestors(definition).some(hasTrash)));
+    this.trashes = [...all].filter(({ trash }) => trash !== undefined).map(({ name }) => name);
+    this.#hiding = new Set(references.filter((each) => isCascading(each) && leadsToTrash(each.parent, isCascading)));
     this.#parents = [...new Set(references.map(({ parent }) => parent))];
     this.#patterns = new Map(Array.from(all, (definition) => [definition, patternOf(definition.name)]));
   }
@@ -58,37 +65,35 @@ export class References {
     if (definition === undefined) return undefined;
     const mayHaveChildren = asParent !== undefined;
     if (change.type === 'unreadable') return { mayHaveChildren, links: [] };
-    const exists = change.type === 'set' && isRow(change, definition);
-    return { mayHaveChildren, links: exists ? this.#linksOf(change, name, definition) : undefined };
+    if (change.type !== 'set') return { mayHaveChildren, links: undefined };
+    const [source, row] = [rowOf(change), placeOf(definition, change.key.slice(name.length + 1))];
+    return {
+      mayHaveChildren,
+      links: isAbsent(source, row) ? undefined : this.#linksOf(source, name, definition, row.id),
+    };
   }
 
-  #linksOf(change: KeySet, name: string, definition: Definition): Link[] {
+  #linksOf(source: RowSource, name: string, definition: Definition, childId: string): Link[] {
     return definition.references.flatMap((reference) => {
-      const id = registerIn(change, reference.column.storedName);
-      if (!isId(id)) return [];
+      const id = parentIdOf(source, reference, childId);
+      if (id === undefined) return [];
       // A row of `user:7/comments` refers to one of `user:7/tasks`, so each `*` stands for the same text in both names.
       const wildcards = this.#patterns.get(definition)?.exec(name)?.slice(1) ?? [];
       const collection = reference.parent.name.replaceAll('*', () => wildcards.shift() ?? '*');
       // No key has a lone surrogate, and `jsonb` would refuse it.
       const parent = escaped(`${collection}/${id}`).replaceAll(/\p{Surrogate}/gu, '␀?');
       const link = { field: reference.column.name, parent, isCascading: isCascading(reference) };
-      return link.isCascading && this.#hideable.has(reference.parent) ? { ...link, leadsToTrash: true } : link;
+      return this.#hiding.has(reference) ? { ...link, leadsToTrash: true } : link;
     });
   }
 }
 
-const hasTrash = ({ trash }: Definition): boolean => trash !== undefined;
-
-function withAncestors(definition: Definition): Definition[] {
-  const all = new Set([definition]);
-  for (const { references } of all) for (const { parent } of references.filter(isCascading)) all.add(parent);
-  return [...all];
-}
-
-function isRow(change: KeySet, definition: Definition): boolean {
-  if (change.valueType !== 'map' || registerIn(change, ID) === undefined) return false;
-  return !(hasTrash(definition) && isTrashMark(registerIn(change, TRASHED)));
-}
+/** A change has only one row, so this gives that for every key. */
+const rowOf = (change: KeySet): RowSource => ({
+  exists: () => change.valueType === 'map' && registerIn(change, ID) !== undefined,
+  isPurged: () => own(Object(change.value), PURGED) !== undefined,
+  register: (_, storedName) => registerIn(change, storedName),
+});
 
 function registerIn({ value, fieldTypes }: KeySet, name: string): unknown {
   const index = ((own(fieldTypes, name) ?? ['register']) as readonly TypeName[]).indexOf('register');

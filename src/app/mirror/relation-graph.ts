@@ -2,8 +2,8 @@
  * Follows references in `~relations` (related-rows.ts), inside a transaction. Whether a row is missing is never stored.
  * It is derived from the row's ancestors, so rows that form a cycle cannot keep each other hidden.
  *
- * A row is *missing* if `~relations` lacks it, or if it cascades from a missing row. plan.ts explains *generation*,
- * *reset* and *sweep*.
+ * `~relations` lacks the rows that the row model calls *absent* (src/core/schema/row-state.ts). The queries here are that
+ * model's search for *missing* rows, in SQL. plan.ts explains *generation*, *reset* and *sweep*.
  */
 import type { Database } from './database.ts';
 import { GENERATION, qualified, RELATIONS } from './names.ts';

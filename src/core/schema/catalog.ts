@@ -6,8 +6,9 @@
  */
 import { DescribedField } from './described-field.ts';
 import type { CollectionDescription, KnownCollection } from './description.ts';
+import type { RowCollection, RowReference } from './row-state.ts';
 
-export class DescribedCollection {
+export class DescribedCollection implements RowCollection {
   readonly description: CollectionDescription;
   /** The argument of `definition.under`, or ''. */
   readonly under: string;
@@ -16,13 +17,35 @@ export class DescribedCollection {
   readonly fields: readonly DescribedField[];
   /** See `KnownCollection`. */
   readonly hasRowRules: boolean;
+  readonly trash: CollectionDescription['trash'];
+  readonly documents: readonly string[];
+  readonly files: readonly string[];
+  readonly #catalog: Catalog | undefined;
+  #references: readonly DescribedReference[] | undefined;
 
-  constructor({ description, code, hasRowRules = false }: KnownCollection, under: string) {
+  /** `catalog` has the collections that this one refers to. */
+  constructor({ description, code, hasRowRules = false }: KnownCollection, under: string, catalog?: Catalog) {
     this.description = description;
     this.under = under;
     this.hasRowRules = hasRowRules;
     this.name = under + description.name;
     this.fields = description.fields.map((field) => new DescribedField(field, code?.get(field.name)));
+    this.trash = description.trash;
+    this.documents = description.documents;
+    this.files = description.files;
+    this.#catalog = catalog;
+  }
+
+  /** A parent that the catalog lacks counts as a collection without a trash or references. */
+  get references(): readonly DescribedReference[] {
+    return (this.#references ??= this.fields.flatMap((field) => {
+      const column = field.description;
+      if (column.reference === undefined) return [];
+      const name = this.under + column.reference.collection;
+      const known = name === this.name ? this : this.#catalog?.collection(name);
+      const parent = known ?? { name, trash: undefined, references: [] };
+      return { column, field, child: this, parent, onDelete: column.reference.onDelete };
+    }));
   }
 
   /** Returns the field that has this name in the app. */
@@ -37,10 +60,9 @@ export class DescribedCollection {
 }
 
 /** A field of `child` that refers to the rows of another collection. */
-export interface Referrer {
+export interface DescribedReference extends RowReference {
   readonly child: DescribedCollection;
   readonly field: DescribedField;
-  readonly onDelete: 'cascade' | 'clear';
 }
 
 export class Catalog {
@@ -93,22 +115,21 @@ export class Catalog {
   }
 
   /** Returns the references to the rows of `parent`. */
-  referrersOf(parent: DescribedCollection): Referrer[] {
-    return [...this.#known.values()].flatMap((known) => {
-      const child = new DescribedCollection(known, parent.under);
-      const fields = child.fields.filter(
-        ({ description }) => description.reference?.collection === parent.description.name,
-      );
-      return fields.map((field) => ({ child, field, onDelete: field.description.reference!.onDelete }));
-    });
+  referrersOf(parent: DescribedCollection): DescribedReference[] {
+    const refersToParent = ({ description }: KnownCollection): boolean =>
+      description.fields.some(({ reference }) => reference?.collection === parent.description.name);
+    return [...this.#known.values()]
+      .filter(refersToParent)
+      .flatMap((known) => new DescribedCollection(known, parent.under, this).references)
+      .filter((reference) => reference.parent.name === parent.name);
   }
 
   #find(name: string): DescribedCollection | undefined {
     const exact = this.#known.get(name);
-    if (exact !== undefined) return new DescribedCollection(exact, '');
+    if (exact !== undefined) return new DescribedCollection(exact, '', this);
     for (let slash = name.indexOf('/'); slash >= 0; slash = name.indexOf('/', slash + 1)) {
       const known = this.#known.get(name.slice(slash + 1));
-      if (known?.description.isUnderAnyPrefix) return new DescribedCollection(known, name.slice(0, slash + 1));
+      if (known?.description.isUnderAnyPrefix) return new DescribedCollection(known, name.slice(0, slash + 1), this);
     }
     return undefined;
   }

@@ -18,7 +18,7 @@ import type { Definition, Reference } from '../../app/collections/schema/definit
 import type { Fields } from '../../app/collections/schema/fields.ts';
 import { rowsUnder } from '../../app/collections/reading/row-records.ts';
 import { type AnyRow, ORPHANED, type Problem } from '../../app/collections/reading/rows.ts';
-import { type Values, valuesIn } from '../../app/collections/relations/unique-groups.ts';
+import { valuesIn } from '../../app/collections/relations/unique-groups.ts';
 import { hubOf } from '../../app/live/hub.ts';
 import { hostOf } from '../../../crdts/handles/host-owner.ts';
 import { violation } from './laws.ts';
@@ -27,6 +27,7 @@ import { currentProcess, type Process } from './scheduler.ts';
 import { cascadingOf, isReadable, pathOfField, type RowName, rowNamed, StoredRows } from './stored-rows.ts';
 import { printed } from './values.ts';
 import { coversKey } from '../../core/cluster/prefixes.ts';
+import type { Values } from '../../core/schema/row-checks.ts';
 
 /** A stored row that a replica hides, with the reference that leads to no row. */
 export interface Orphan {

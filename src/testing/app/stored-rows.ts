@@ -1,6 +1,6 @@
 /**
  * Reads from one replica's records which rows exist, which are in the trash, and what they belong to. The laws compare the
- * product's answers with it, so it shares no code with src/app/collections/relations/relations.ts, and remembers nothing.
+ * product's answers with it, so it shares no code with src/core/schema/row-state.ts, and remembers nothing.
  */
 import { keyPrefix, type Path, typed } from '../../../crdts/encoding/path.ts';
 import { type Entry, liveEntries } from '../../../crdts/records/record.ts';

@@ -306,11 +306,7 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     seed: 1,
     replay: [1, 2],
     patches: [
-      [
-        'app/collections/relations/relations',
-        '!hasId(source, definition, id) || isTrashed(source, definition, id)',
-        '!hasId(source, definition, id)',
-      ],
+      ['core/schema/row-state', '!source.exists(key) || isTrashed(source, collection, id)', '!source.exists(key)'],
     ],
   },
   {
@@ -330,7 +326,7 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     patches: [
       [
         'app/collections/rules/trash-rules',
-        'before !== null || !isPurged(records, definition, id)',
+        'before !== null || !isPurged(rows, definition, id)',
         '(onlyMarks(row) && batch.discard(row.changes.filter(onlyAdds)), true)',
       ],
     ],

@@ -12,13 +12,13 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { Catalog } from '../../../core/schema/catalog.ts';
+import type { Dependents } from '../../../core/schema/row-changes.ts';
 import { fromJson } from '../json.ts';
 import { invalidRequest } from '../request.ts';
 import type { Body, Call } from '../route.ts';
 import { BOOLEAN, list, object, oneOf, type Schema, TEXT } from '../schema.ts';
 import { checkKey } from '../server/callers.ts';
 import type { AskedType } from './kinds.ts';
-import type { Dependents } from './rows/trash.ts';
 import { EDITS, POSITIONS, rowWriteOf, splitRowKey, writeRow } from './rows/writing.ts';
 import { refuseLedger } from './stocks.ts';
 import { checkFields, isBlindOperation, OPERATION_BODY, placeAt, PUT_BODY, TYPES } from './values.ts';

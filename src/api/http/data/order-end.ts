@@ -11,7 +11,8 @@ import { endOfPrefix, keysPrefix, nameAt, type Path } from '../../../../crdts/en
 import { isPosition } from '../../../../crdts/lists/positions.ts';
 import { ORDER, ORDER_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
 import { indexNotReady } from '../../../core/replica/rules/validation/reader.ts';
-import { appliedIn, type LookupSpace, registerAt } from './rows/lookups.ts';
+import { registerAt } from '../../../core/schema/row-records.ts';
+import { appliedIn, type LookupSpace } from './rows/lookups.ts';
 
 /** For one space. Writers choose the prefixes of collections. */
 const COLLECTIONS_MAX = 128;

@@ -36,15 +36,23 @@ import { ColumnTypes } from './column-types.ts';
 import type { AskedType } from './kinds.ts';
 import { endOfOrder } from './order-end.ts';
 import { checkPut, isBlindPut, type Put, putValue } from './put.ts';
-import { cascadeOf, deleteMap, writeCascade } from './rows/cascade.ts';
-import { CheckedRow, checkRows } from './rows/check.ts';
+import { cascadeOf, eraserOf } from './rows/cascade.ts';
+import { CheckedRow, checkRows, takenIdIssue } from './rows/check.ts';
 import { RowRelations, spaceOf } from './rows/relations.ts';
-import { type Dependents, isMarked, purgeRow, restoreRow, takenIdIssue, trashRow } from './rows/trash.ts';
 import { describedEdits, describedObject, describedValue, type RowTarget } from './rows/values.ts';
-import type { RowWrite } from './rows/writing.ts';
+import { type RowWrite, splitRowKey } from './rows/writing.ts';
 import { type Address, operate, placeAt, remove } from './values.ts';
 import { type Described, fieldsOf, firstPosition, putMap, unchangedAt } from './whole-map.ts';
 import { hostOf } from '../../../../crdts/handles/host-owner.ts';
+import {
+  type Dependents,
+  editsOfRestore,
+  editsOfTrash,
+  eraseCascade,
+  eraseMap,
+  purgeRow,
+} from '../../../core/schema/row-changes.ts';
+import { isMarkedAt } from '../../../core/schema/row-records.ts';
 
 /**
  * The errors of a check. A retry with the same idempotency key must get the result of its first attempt instead,
@@ -146,7 +154,7 @@ export class Writer {
   #check(): void {
     if (this.#rows.size === 0) return;
     const { isHint, caller } = this.#call;
-    const relations = isHint ? undefined : new RowRelations(this.host, this.#catalog, (key) => mayRead(caller, key));
+    const relations = isHint ? undefined : new RowRelations(this.host, (key) => mayRead(caller, key));
     this.#warnings = checkRows([...this.#rows.values()], relations);
   }
 
@@ -279,7 +287,7 @@ export class Writer {
       throw invalidRequest("'row' deletes a whole row. Omit the field and the type.");
     this.#rows.delete(key);
     const place = this.places.key(key);
-    return () => ({ place, type, written: deleteMap(this.host, key) });
+    return () => ({ place, type, written: eraseMap(eraserOf(this.host), place.map().path) });
   }
 
   /**
@@ -313,17 +321,22 @@ export class Writer {
     const cascade = cascadeOf(scope, root);
     for (const each of cascade.deleted.keys()) this.#rows.delete(each);
     for (const each of cascade.cleared())
-      this.#rows.get(each.key)?.registers.set(each.referrer.field.description.storedName, undefined);
-    return () => ({ place: this.places.key(key), type, written: host.batch(() => writeCascade(host, cascade)) });
+      this.#rows.get(each.key)?.registers.set(each.referrer.column.storedName, undefined);
+    const erase = (): void => eraseCascade(eraserOf(host), cascade.deleted, cascade.cleared());
+    return () => ({ place: this.places.key(key), type, written: host.batch(erase) });
   }
 
-  /** Unlike the plans, this and the next two write at once. They must run inside a batch. */
+  /**
+   * Unlike the plans, this and the next two write at once. They must run inside a batch. They need no description,
+   * because a client may have a definition that the member lacks.
+   */
   trash(key: string): void {
     const row = this.#rowAt(key);
     row?.registers.delete(TRASHED);
     if (row !== undefined && row.collection.description.trash === undefined)
       row.warnings.push({ field: TRASHED, message: 'the schema has no trash, so the app still shows the row' });
-    trashRow(this.host, key);
+    const edits = editsOfTrash(this.host, key);
+    if (edits.length > 0) void this.host.write(edits);
   }
 
   /** Throws `NotFound`. */
@@ -331,7 +344,8 @@ export class Writer {
     const row = this.#rowAt(key);
     row?.registers.delete(TRASHED);
     if (row !== undefined) row.isRestored = true;
-    restoreRow(this.host, key);
+    const edits = editsOfRestore(this.host, ...splitRowKey(key));
+    if (edits.length > 0) void this.host.write(edits);
   }
 
   /** `declared` is from the caller's definition, which may be newer than the member's. Throws `InvalidRequest`. */
@@ -347,8 +361,9 @@ export class Writer {
     ];
     const referrers = collection === undefined ? [] : this.#catalog.referrersOf(collection);
     const hasReferrers = declared?.hasReferrers === true || referrers.length > 0;
-    if (isMarked(this.host, key)) this.#rows.delete(key);
-    purgeRow(this.host, key, { documents: namesOf('documents'), files: namesOf('files'), hasReferrers });
+    if (!isMarkedAt(this.host, key)) return;
+    this.#rows.delete(key);
+    purgeRow(eraserOf(this.host), key, { documents: namesOf('documents'), files: namesOf('files'), hasReferrers });
   }
 
   /** Plans an insert or update, and returns it as the caller must write it. */

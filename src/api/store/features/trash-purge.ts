@@ -33,17 +33,15 @@ import { documentOf } from '../../../../crdts/documents/chunk-path.ts';
 import type { Clock } from '../../../../crdts/causality/clock.ts';
 import { hasCode, HearsayError } from '../../../../crdts/errors/error.ts';
 import { removalsUnder } from '../../../../crdts/handles/host.ts';
-import { keyPrefix, nameAt, type Path, typed } from '../../../../crdts/encoding/path.ts';
+import { nameAt, type Path } from '../../../../crdts/encoding/path.ts';
 import { type Entry, namesOf, ofKind, without } from '../../../../crdts/records/record.ts';
 import type { Edit } from '../../../../crdts/records/records.ts';
 import { closureOf, closuresIn, isClosure } from '../../../../crdts/rows/closed-mark.ts';
 import {
   EDITED_SUFFIX,
-  ID,
   ID_SUFFIX,
   isTrashMark,
   PURGED_SUFFIX,
-  suffixOf,
   TRASHED,
   TRASHED_SUFFIX,
 } from '../../../../crdts/rows/row-layout.ts';
@@ -59,11 +57,13 @@ import { awaitsIndex } from '../../../core/replica/rules/validation/reader.ts';
 import { except } from '../../../core/replica/rules/compensation/values.ts';
 import { type Belongings, belongingsAt } from '../../../core/schema/belongings.ts';
 import { type CascadeStep, planCascade, stepsOf } from '../../../core/schema/cascade.ts';
-import { Catalog, type DescribedCollection, type Referrer } from '../../../core/schema/catalog.ts';
+import { Catalog, type DescribedReference } from '../../../core/schema/catalog.ts';
 import type { KnownCollection } from '../../../core/schema/description.ts';
+import { editOfClearing } from '../../../core/schema/row-changes.ts';
+import { existsIn, mapAt, registerAt } from '../../../core/schema/row-records.ts';
+import { isCascading, leadsToTrash, suffixOfReference } from '../../../core/schema/row-state.ts';
 import { soon } from '../../../platform/system/timers.ts';
-import { clearingOf, storedChildren } from '../../http/data/rows/cascade.ts';
-import { registerAt } from '../../http/data/rows/lookups.ts';
+import { storedChildren } from '../../http/data/rows/cascade.ts';
 import { keyOf, type RowName } from '../../http/data/rows/relations.ts';
 import type { LocalSpace } from '../space/local-space.ts';
 
@@ -86,7 +86,7 @@ const PAUSE_MS_PER_NOTE = 2;
 
 const nextTurn = (): Promise<void> => new Promise((resolve) => soon(resolve));
 
-const mapOf = (row: RowName): Path => typed(keyPrefix(keyOf(row)), 'map');
+const mapOf = (row: RowName): Path => mapAt(keyOf(row));
 
 const belongingsOf = (row: RowName): Belongings<Path> => belongingsAt(keyOf(row), row.collection.description);
 
@@ -220,7 +220,8 @@ export class Purge {
     const nowMs = Date.now();
     const row = this.#rowAt(map);
     const retentionMs = row?.collection.description.trash?.retentionMs;
-    const isKnown = row !== undefined && (isPurged ? this.#mayBePurged(row.collection) : retentionMs !== undefined);
+    const isKnown =
+      row !== undefined && (isPurged ? leadsToTrash(row.collection, isCascading) : retentionMs !== undefined);
     const seenMs = note.seenMs ?? nowMs;
     // Without a trash, the row shows and may be in use. If the trash returns, the row gets the whole retention.
     const kept = row !== undefined && !isKnown && !isPurged ? null : seenMs;
@@ -235,19 +236,6 @@ export class Purge {
     const dueMs = sinceMs + retentionMs! + rank * TURN_MS;
     const isHeld = dueMs <= nowMs && this.#space.replica.recovery?.mayBeOutdated(Number(mark), nowMs) === true;
     return isHeld ? nowMs + UNKNOWN_POLL_MS : dueMs;
-  }
-
-  /** True if the collection has a trash, or cascades from one that has. */
-  #mayBePurged(collection: DescribedCollection): boolean {
-    const reached = new Map([[collection.name, collection]]);
-    for (const { under, description } of reached.values()) {
-      if (description.trash !== undefined) return true;
-      for (const { reference } of description.fields) {
-        const parent = reference?.onDelete === 'cascade' && this.#catalog.collection(under + reference.collection);
-        if (parent && !reached.has(parent.name)) reached.set(parent.name, parent);
-      }
-    }
-    return false;
   }
 
   #warnOfUnknown(map: Path): void {
@@ -277,7 +265,7 @@ export class Purge {
 
   #hasId(row: RowName): boolean {
     const { host } = this.#space;
-    return registerAt(host, keyOf(row), ID) !== undefined && !hasOutlivedDelete(host, mapOf(row));
+    return existsIn(host, mapOf(row)) && !hasOutlivedDelete(host, mapOf(row));
   }
 
   #forget(map: Path): undefined {
@@ -338,7 +326,7 @@ export class Purge {
 
   /** Returns true once no reference to `parent` is left among the events `seen`. It adds the children that get a flag to `flagged`. */
   #removeSomeBelow(parent: RowName, seen: Seen, flagged: RowName[]): boolean {
-    const cascade = planCascade<Referrer>(parent, (each) => this.#catalog.referrersOf(each), 'root');
+    const cascade = planCascade<DescribedReference>(parent, (each) => this.#catalog.referrersOf(each), 'root');
     try {
       for (const step of stepsOf(cascade, (referrer, id) => this.#seenChildren(seen.events, referrer, id))) {
         if (this.#rowsLeft <= 0) return false;
@@ -354,13 +342,13 @@ export class Purge {
   }
 
   /** Unlike a delete, a purge spares a child whose cascading reference is not among `events`. Its device lists it as unsaved. */
-  *#seenChildren(events: Clock, referrer: Referrer, parentId: string): Generator<string, void> {
-    const suffix = suffixOf(referrer.field.description.storedName, 'register');
+  *#seenChildren(events: Clock, referrer: DescribedReference, parentId: string): Generator<string, void> {
+    const suffix = suffixOfReference(referrer);
     const isSeen = (id: string): boolean => {
       const [value] = rivals(this.#space.host.entries(mapOf({ collection: referrer.child, id }) + suffix), Date.now());
       return value !== undefined && !this.#isLate(events, value);
     };
-    for (const id of storedChildren(this.#space.host, this.#catalog, referrer, parentId))
+    for (const id of storedChildren(this.#space.host, referrer, parentId))
       if (referrer.onDelete === 'clear' || isSeen(id)) yield id;
   }
 
@@ -388,11 +376,11 @@ export class Purge {
   #isReferredTo({ collection, id }: RowName): boolean {
     return this.#catalog
       .referrersOf(collection)
-      .some((referrer) => storedChildren(this.#space.host, this.#catalog, referrer, id).next().done !== true);
+      .some((referrer) => storedChildren(this.#space.host, referrer, id).next().done !== true);
   }
 
-  #clear(step: CascadeStep<Referrer>): void {
-    this.#write([clearingOf(step)]);
+  #clear(step: CascadeStep<DescribedReference>): void {
+    this.#write([editOfClearing(step)]);
     this.#rowsLeft--;
   }
 

@@ -7,7 +7,7 @@
  * - have a stale mark, or were changed by the open batch;
  * - the view shows differently: it holds back a remote change, or adds a write that the engine does not have yet;
  * - a large delete is hiding;
- * - show a reference as cleared, although it is stored (relations.ts).
+ * - show a reference as cleared, although it is stored (row-state.ts).
  *
  * Without a complete index, or with too many exceptions, the answer comes from a scan of all rows.
  *
@@ -25,15 +25,16 @@ import { TRASHED } from '../../../../crdts/rows/row-layout.ts';
 import { endOfKeys } from '../../../../crdts/ordered/stored-map.ts';
 import type { Observed } from '../../../api/store/space/context.ts';
 import { type IndexEntry, MARKS_MAX } from '../../../core/replica/data/index-sets.ts';
+import type { Group } from '../../../core/schema/row-checks.ts';
+import { isCascading } from '../../../core/schema/row-state.ts';
 import type { Column } from '../schema/column.ts';
 import type { Reference } from '../schema/definition.ts';
 import { type Finder, isSelected } from '../queries/query.ts';
 import { dependsOnEmpty, listedIds, type QueryPlan } from '../queries/query-plan.ts';
-import { isCascading } from '../relations/relations.ts';
 import { type ValidRow, valueIn } from '../queries/row-list.ts';
 import type { AnyRow, StoredRow } from '../reading/rows.ts';
 import type { Table, TableCursor } from '../reading/table.ts';
-import { canLookUp, type Group } from '../relations/unique-groups.ts';
+import { canLookUp } from '../relations/unique-groups.ts';
 import { allCandidates, type Candidate, sortedCandidates } from './candidates.ts';
 import { bestFit, type Fit } from './fit.ts';
 import { hasSameDefaults } from './index-manager.ts';

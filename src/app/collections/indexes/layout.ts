@@ -5,7 +5,7 @@
  * An index with a set has one entry per element, or one with an absent value if the set is empty. The index of words
  * follows the others, and has an entry for each word of the `search` fields (word-index-manager.ts).
  *
- * Entries do not depend on other rows, so an orphan has them too (relations.ts). They end with the row's cascading
+ * Entries do not depend on other rows, so an orphan has them too (row-state.ts). They end with the row's cascading
  * references, by which a count leaves orphans out without reading rows. With a trash, they also end with the row's mark,
  * and a further index has only the trashed rows.
  *

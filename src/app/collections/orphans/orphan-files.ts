@@ -26,11 +26,13 @@ import { ID_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
 import { decodeValue, encodeValue, rivals } from '../../../../crdts/types/register.ts';
 import { digits } from '../../../core/cluster/notices.ts';
 import { descriptionIn, type FileDescription } from '../../../core/protocol/files.ts';
+import type { RecordSource } from '../../../core/schema/row-records.ts';
+import { hasId } from '../../../core/schema/row-state.ts';
 import { originOf } from '../../live/file-origin.ts';
 import { removalOfFiles } from '../../live/undo/files.ts';
 import type { Orphan, OrphanFinder } from './orphans.ts';
 import { parentsOf } from '../relations/parents.ts';
-import { belongingsOf, hasId, ORPHAN_FILE_REASON, type RelationSource } from '../relations/relations.ts';
+import { belongingsOf, ORPHAN_FILE_REASON } from '../relations/relations.ts';
 import { rowKeysOf } from '../schema/schema.ts';
 import type { Table } from '../reading/table.ts';
 
@@ -47,7 +49,7 @@ const ROW_WAIT_MS = 24 * 3_600_000;
 export class OrphanFiles implements OrphanFinder {
   readonly undecided = new Set<string>();
   readonly #table: Table;
-  readonly #records: RelationSource;
+  readonly #records: RecordSource;
   /** The path at which the search of the collection's records continues. Undefined if no search is under way. */
   #next: Path | undefined;
 

@@ -1,6 +1,6 @@
 /**
  * Finds a leaf's orphan rows, for orphans.ts. Those are the rows whose cascading reference this leaf has written, and
- * whose parent is missing (../relations/relations.ts). A cascading reference is a field that names the row's parent,
+ * whose parent is missing (src/core/schema/row-state.ts). A cascading reference is a field that names the row's parent,
  * such as the task of a comment, and that makes the row go when the parent is deleted.
  *
  * What happens to such a row depends on how it got under the parent, and on whether the reference was *saved*
@@ -40,20 +40,20 @@ import { savedIdentity } from '../../../core/cluster/identity.ts';
 import { pathOfNode, recordOf } from '../../../core/cluster/node-record.ts';
 import { dotOfId, idOf } from '../../../core/cluster/notices.ts';
 import { hostOf } from '../../../../crdts/handles/host-owner.ts';
+import { mapAt } from '../../../core/schema/row-records.ts';
+import {
+  cascadingParentsOf,
+  decidesExistence,
+  hasId,
+  isCascading,
+  parentIdOf,
+  placeOf,
+  suffixOfReference,
+} from '../../../core/schema/row-state.ts';
 import type { Reference } from '../schema/definition.ts';
 import type { Receipt, Orphan, OrphanFinder } from './orphans.ts';
-import { decidesExistence, parentsOf } from '../relations/parents.ts';
-import {
-  belongingsOf,
-  hasId,
-  HIDDEN_REASON,
-  isCascading,
-  isOrphanReason,
-  mapOf,
-  ORPHAN_REASON,
-  parentIdOf,
-  suffixOfReference,
-} from '../relations/relations.ts';
+import { parentsOf } from '../relations/parents.ts';
+import { belongingsOf, HIDDEN_REASON, isOrphanReason, mapOf, ORPHAN_REASON } from '../relations/relations.ts';
 import { recordsUnder } from './row-records.ts';
 import { SavedReferences } from './saved-references.ts';
 import type { Table } from '../reading/table.ts';
@@ -173,14 +173,11 @@ export class OrphanRows implements OrphanFinder {
   /** Yields the path of the parent's map, and then those of all rows that the parent cascades from. */
   *#rowsAbove({ parent }: Reference, parentId: string): Generator<Path> {
     const { records } = parentsOf(this.#table.hub);
-    const reached = new Map([[mapOf(parent, parentId), { definition: parent, id: parentId }]]);
-    for (const [map, { definition, id }] of reached) {
-      yield map;
-      for (const reference of definition.references.filter(isCascading)) {
-        const above = parentIdOf(records, reference, id);
-        if (above !== undefined)
-          reached.set(mapOf(reference.parent, above), { definition: reference.parent, id: above });
-      }
+    const start = placeOf(parent, parentId);
+    const reached = new Map([[start.key, start]]);
+    for (const [key, row] of reached) {
+      yield mapAt(key);
+      for (const above of cascadingParentsOf(records, row)) reached.set(above.key, above);
     }
   }
 

@@ -15,11 +15,12 @@ import { decodeValue, encodeValue, registerValue, rivals } from '../../../../crd
 import type { Copy } from '../../../api/store/space/moved-copies.ts';
 import type { RefusedRecord } from '../../../core/cluster/notices.ts';
 import { descriptionIn } from '../../../core/protocol/files.ts';
+import { isCascading, isTrashed } from '../../../core/schema/row-state.ts';
 import type { Indexes } from '../indexes/finder.ts';
 import { compareRaw } from '../queries/sorting.ts';
 import type { Table } from '../reading/table.ts';
 import { parentsOf } from '../relations/parents.ts';
-import { belongingsOf, isCascading, isTrashed } from '../relations/relations.ts';
+import { belongingsOf } from '../relations/relations.ts';
 import type { Definition } from '../schema/definition.ts';
 import { recordsUnder } from './row-records.ts';
 

@@ -24,9 +24,9 @@ import { type LocalItems, LocalState } from '../../../api/store/space/local-stat
 import type { Refusals, StoredRefusal } from '../../../api/store/space/refusals.ts';
 import { digits } from '../../../core/cluster/notices.ts';
 import { lacksRow } from '../../../core/replica/outcomes/stored-refusals.ts';
+import { hasId, isCascading, parentIdOf, suffixOfReference } from '../../../core/schema/row-state.ts';
 import type { Table } from '../reading/table.ts';
 import { parentsOf } from '../relations/parents.ts';
-import { hasId, isCascading, parentIdOf, suffixOfReference } from '../relations/relations.ts';
 import type { Reference } from '../schema/definition.ts';
 import { isAbsent } from './orphan-files.ts';
 

@@ -27,9 +27,9 @@ import { isProvisional } from '../../../api/store/space/provisional.ts';
 import { unsentIn } from '../../../api/store/space/withheld-items.ts';
 import type { Write } from '../../../runtime/node/write.ts';
 import { hostOf } from '../../../../crdts/handles/host-owner.ts';
+import { isCascading, parentIdOf, suffixOfReference } from '../../../core/schema/row-state.ts';
 import type { Reference } from '../schema/definition.ts';
 import { parentsOf } from '../relations/parents.ts';
-import { isCascading, parentIdOf, suffixOfReference } from '../relations/relations.ts';
 import type { Table } from '../reading/table.ts';
 
 /** The remembered moves are pruned when there are this many, and then whenever their number has doubled. */

@@ -15,6 +15,7 @@
  *
  * Invariant: a row, and a list of children, keeps its identity until something in it changes.
  */
+import { parentIdOf } from '../../../core/schema/row-state.ts';
 import type { Hub } from '../../live/hub.ts';
 import { type Follow, type Live, LiveValue } from '../../live/live.ts';
 import { isSameArray, reuseArray } from '../../live/sharing.ts';
@@ -23,7 +24,6 @@ import { parentsOf } from '../relations/parents.ts';
 import { type Parts, partsOf } from '../parts.ts';
 import { isSelected } from './query.ts';
 import { type QueryPlan, withCondition } from './query-plan.ts';
-import { parentIdOf } from '../relations/relations.ts';
 import type { AnyRow } from '../reading/rows.ts';
 import type { TableCursor } from '../reading/table.ts';
 

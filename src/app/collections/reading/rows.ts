@@ -60,7 +60,7 @@ export interface TrashedRow<R> {
 /** The issue of a counter or set field that a writer without the schema has filled. */
 export const STORED_AS_REGISTER = 'the value is stored as a register, which a counter or set does not read';
 
-/** The issue of a cascading reference whose row is missing. See relations.ts. */
+/** The issue of a cascading reference whose row is missing. See src/core/schema/row-state.ts. */
 export const ORPHANED = 'the row that it refers to is deleted, or has not arrived';
 
 export const isOrphan = ({ problem }: StoredRow): boolean =>

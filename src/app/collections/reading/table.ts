@@ -6,9 +6,9 @@
  * has read is only *lent*: it stays for as long as a query or the app refers to it.
  */
 import { endOfName, keysPrefix, nameAt, type Path } from '../../../../crdts/encoding/path.ts';
-import { liveEntries } from '../../../../crdts/records/record.ts';
 import type { RowRecords } from '../../../../crdts/rows/row-access.ts';
-import { ID_SUFFIX, isId } from '../../../../crdts/rows/row-layout.ts';
+import { isId } from '../../../../crdts/rows/row-layout.ts';
+import { existsIn, type RecordSource } from '../../../core/schema/row-records.ts';
 import { Cursor, type Hub } from '../../live/hub.ts';
 import type { Follow } from '../../live/live.ts';
 import { declareCollection } from '../../live/row-keys.ts';
@@ -39,6 +39,7 @@ export class Table {
   readonly prefix: Path;
   readonly isMissing: IsMissing;
   readonly isInTrash: IsMissing;
+  readonly #records: RecordSource;
   readonly #cursor: Cursor;
   readonly #reader: RowReader;
   readonly #leftovers: Leftovers;
@@ -61,6 +62,7 @@ export class Table {
     this.hub = hub;
     this.definition = definition;
     this.prefix = keysPrefix(`${definition.name}/`);
+    this.#records = { entries: (path) => hub.source.entries(path), nowMs: () => Date.now() };
     this.#cursor = new Cursor(hub, this.prefix);
     this.isMissing = missingFor(definition, (parent, id) => parentsOf(hub).isMissing(parent, id));
     this.isInTrash = missingFor(definition, (parent, id) => parentsOf(hub).isInTrash(parent, id));
@@ -123,7 +125,7 @@ export class Table {
 
   /** Returns true if the row is stored, whether or not it is valid. */
   exists(id: string): boolean {
-    return isId(id) && liveEntries(this.hub.source.entries(this.pathOf(id) + ID_SUFFIX), Date.now()).length > 0;
+    return isId(id) && existsIn(this.#records, this.pathOf(id));
   }
 
   all(): ReadonlyMap<string, StoredRow> {

@@ -1,11 +1,18 @@
 /** Checks the references and unique values of a write against the rows that this store has. Members check them again (relation-rules.ts). */
 import type { FieldEdit } from '../../../../crdts/rows/row-layout.ts';
+import {
+  cycleIssue,
+  type Group,
+  isClaim,
+  noRowIssue,
+  takenIssue,
+  type Values,
+} from '../../../core/schema/row-checks.ts';
 import { invalidRow } from '../writing/edits.ts';
 import { parentsOf } from './parents.ts';
 import type { Parts } from '../parts.ts';
-import { closesCycle, CYCLIC } from './relations.ts';
 import { isOrphan, type StoredRow } from '../reading/rows.ts';
-import { type Group, isClaim, takenIssue, type Values, writtenIn, writtenValues } from './unique-groups.ts';
+import { writtenIn, writtenValues } from './unique-groups.ts';
 import type { Issue } from '../schema/validation.ts';
 
 /** An update of a row that does not exist writes nothing, so it passes. Throws `InvalidRow`. */
@@ -16,17 +23,17 @@ export function checkEdits(parts: Parts, kind: 'insert' | 'update', id: string, 
     const { column } = reference;
     const parent = writtenIn(edits, column)?.value as string | undefined;
     if (parent === undefined) continue;
-    if (isMissing(column, parent))
-      issues.push({ field: column.name, message: `there is no row with the id ${parent}` });
-    else if (closesCycle(parentsOf(hub).records, reference, id, parent))
-      issues.push({ field: column.name, message: CYCLIC });
+    const issue = isMissing(column, parent)
+      ? noRowIssue(reference, parent)
+      : cycleIssue(parentsOf(hub).records, reference, id, parent);
+    if (issue !== undefined) issues.push(issue);
   }
   for (const group of definition.uniques) {
     const written = writtenValues(definition, group, kind, edits);
     const [field] = Object.keys(written);
     if (field === undefined || issues.some((issue) => issue.field === field)) continue;
     const claimant = claimantOf(parts, group, id, written);
-    if (claimant !== undefined) issues.push(takenIssue(group, field, claimant.isHidden));
+    if (claimant !== undefined) issues.push(takenIssue(group, field, claimant.isHidden === true));
   }
   if (issues.length > 0 && (kind === 'insert' || parts.table.exists(id))) throw invalidRow(definition, issues);
 }

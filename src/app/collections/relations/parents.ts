@@ -1,5 +1,5 @@
 /**
- * Keeps the live values of a store correct when a referenced row comes or goes (relations.ts). The records of its
+ * Keeps the live values of a store correct when a referenced row comes or goes (row-state.ts). The records of its
  * children do not change then, so this adds their references to the paths of the step.
  *
  * Nearly every new row has no children yet. So children are looked up only for a row that is missing, or that somebody
@@ -9,22 +9,25 @@
  */
 import { coversKey } from '../../../core/cluster/prefixes.ts';
 import { endOfName, nameAt, type Path, SYSTEM, TYPE_BYTES } from '../../../../crdts/encoding/path.ts';
-import { ID_SUFFIX, PURGED_SUFFIX, TRASHED_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
+import { PURGED_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
 import type { Hub } from '../../live/hub.ts';
 import { hostOf } from '../../../../crdts/handles/host-owner.ts';
-import { WeakCache } from '../../live/weak-cache.ts';
-import type { Definition, Reference } from '../schema/definition.ts';
+import type { RecordSource } from '../../../core/schema/row-records.ts';
 import {
+  decidesExistence,
   isCascading,
   isInTrash,
   isMissing,
   type Known,
-  mapOf,
   nothingKnown,
   parentIdOf,
-  type RelationSource,
+  rowsIn,
+  type RowSource,
   suffixOfReference,
-} from './relations.ts';
+} from '../../../core/schema/row-state.ts';
+import { WeakCache } from '../../live/weak-cache.ts';
+import type { Definition, Reference } from '../schema/definition.ts';
+import { mapOf } from './relations.ts';
 
 /** Beyond this many rows that were found missing, children are looked up for every row. */
 const MISSED_MAX = 10_000;
@@ -46,7 +49,7 @@ export function parentsOf(hub: Hub): Parents {
 }
 
 export class Parents {
-  readonly records: RelationSource;
+  readonly records: RowSource & RecordSource;
   readonly #hub: Hub;
   /** By the name of the referenced collection. */
   readonly #dependents = new WeakCache<Set<Dependent>>();
@@ -55,18 +58,18 @@ export class Parents {
   /** The keys of the rows that were found missing. Null if there were too many. */
   #missed: Set<string> | null = new Set();
   /** The records with the answers since the last step. */
-  #snapshot: (RelationSource & { readonly known: Known }) | undefined;
+  #snapshot: (RowSource & { readonly known: Known }) | undefined;
+  /** Like `records`, and notes the rows that it finds missing. */
+  readonly #noting: RowSource;
   /** The prefixes that the store held at the last step, so that reads do not change between steps. */
   #held: readonly string[] | null;
 
   constructor(hub: Hub) {
     this.#hub = hub;
     this.#held = this.#interests;
-    this.records = {
-      entries: (path) => hub.source.entries(path),
-      nowMs: () => Date.now(),
-      holds: (key) => coversKey(this.#held, key),
-    };
+    const records: RecordSource = { entries: (path) => hub.source.entries(path), nowMs: () => Date.now() };
+    this.records = { ...records, ...this.#rowsIn(records) };
+    this.#noting = { ...this.records, onMissing: this.#noteMissed };
     hub.attachRelations({
       withDependents: (paths) => this.#withDependents(paths),
       referencesTo: (row) => this.#referencesTo(nameAt(row, 0)),
@@ -79,7 +82,7 @@ export class Parents {
   }
 
   isMissing(definition: Definition, id: string): boolean {
-    return isMissing(this.#current, definition, id, this.#noteMissed);
+    return isMissing(this.#current, definition, id);
   }
 
   /** The row must be missing. */
@@ -87,10 +90,14 @@ export class Parents {
     return isInTrash(this.#current, definition, id);
   }
 
-  get #current(): RelationSource {
-    if (this.#hub.source.isWriting) return this.records;
+  #rowsIn(records: RecordSource): RowSource {
+    return { ...rowsIn(records), holds: (key) => coversKey(this.#held, key) };
+  }
+
+  get #current(): RowSource {
+    if (this.#hub.source.isWriting) return this.#noting;
     if (this.#snapshot === undefined || this.#snapshot.known.missing.size > KNOWN_MAX)
-      this.#snapshot = { ...this.records, known: nothingKnown() };
+      this.#snapshot = { ...this.#noting, known: nothingKnown() };
     return this.#snapshot;
   }
 
@@ -139,8 +146,8 @@ export class Parents {
     return [...parents].flatMap(([dependent, ids]) => pathsOf(dependent, [...ids]));
   }
 
-  #leadingToNoRow(paths: readonly Path[], entries: RelationSource['entries']): Path[] {
-    const records = { ...this.records, entries, known: nothingKnown() };
+  #leadingToNoRow(paths: readonly Path[], entries: RecordSource['entries']): Path[] {
+    const records = { ...this.#rowsIn({ ...this.records, entries }), known: nothingKnown() };
     return paths.filter((path) => {
       const key = nameAt(path, 0);
       const slash = key.lastIndexOf('/');
@@ -163,7 +170,3 @@ export class Parents {
 
 const pathsOf = ({ reference, childrenOf }: Dependent, parents: readonly string[]): Path[] =>
   childrenOf(parents).map((id) => mapOf(reference.child, id) + suffixOfReference(reference));
-
-export const decidesExistence = ({ references }: Definition, suffix: Path): boolean =>
-  [ID_SUFFIX, TRASHED_SUFFIX, PURGED_SUFFIX].includes(suffix) ||
-  references.some((each) => isCascading(each) && suffix === suffixOfReference(each));

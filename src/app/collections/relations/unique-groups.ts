@@ -1,24 +1,13 @@
 /**
- * A unique *group* is a list of fields in which no two rows have the same values. The option `unique` declares groups,
- * and a field in `unique()` is a group of one. This file has what stores, members and clients share.
+ * The unique groups of a definition (src/core/schema/row-checks.ts). The option `unique` declares groups, and a field in
+ * `unique()` is a group of one. This file has what stores, members and clients share.
  */
 import type { FieldEdit } from '../../../../crdts/rows/row-layout.ts';
+import type { Group, Values } from '../../../core/schema/row-checks.ts';
 import type { Column, Shape } from '../schema/column.ts';
 import { keyOf } from '../schema/equality.ts';
 import { invalidOption, type Sorts } from '../queries/sorting.ts';
-import { type Issue, readingOf } from '../schema/validation.ts';
-
-/** The names of the fields. */
-export type Group = readonly string[];
-
-/** Values by the names of their fields, such as a row. It may have fields beyond those of a group. */
-export type Values = { readonly [name: string]: unknown };
-
-/** False for the values that any number of rows may have. */
-export const isFilled = (value: unknown): boolean => value !== undefined && value !== null && value !== '';
-
-/** True if no other row may have these values. As with NULL in SQL, one empty field exempts the row. */
-export const isClaim = (group: Group, values: Values): boolean => group.every((name) => isFilled(values[name]));
+import { readingOf } from '../schema/validation.ts';
 
 /** Returns a text that is equal for rows that have the same values in the group. */
 export const keyIn = (group: Group, values: Values): string =>
@@ -26,12 +15,6 @@ export const keyIn = (group: Group, values: Values): string =>
 
 export const valuesIn = (group: Group, row: Values): Values =>
   Object.fromEntries(group.map((name) => [name, row[name]]));
-
-/** `field` is one that the refused write changes, so that a form can show the issue at that input. */
-export function takenIssue(group: Group, field: string, isInTrash = false): Issue {
-  const claimant = isInTrash ? 'a row in the trash' : 'another row';
-  return { field, message: `${claimant} has ${group.length === 1 ? 'this value' : `the same ${group.join(' and ')}`}` };
-}
 
 /** Returns what a register shows after the edits, if they write it. */
 export function writtenIn(edits: readonly FieldEdit[], column: Column): { readonly value: unknown } | undefined {

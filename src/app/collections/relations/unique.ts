@@ -3,6 +3,7 @@
  * each other may both accept one. Both rows then stay, and the one with the lowest id is the *winner*. That needs no
  * write, and anybody who has the rows can compute it.
  */
+import { type Group, isClaim, isFilled, type Values } from '../../../core/schema/row-checks.ts';
 import { type Live, LiveValue } from '../../live/live.ts';
 import { share } from '../../live/sharing.ts';
 import { following } from '../queries/aggregates.ts';
@@ -11,7 +12,7 @@ import type { Parts } from '../parts.ts';
 import { planOf, type QueryPlan, withCondition } from '../queries/query-plan.ts';
 import type { AnyRow } from '../reading/rows.ts';
 import { compareRaw } from '../queries/sorting.ts';
-import { type Group, groupOf, isClaim, isFilled, keyIn, type Values } from './unique-groups.ts';
+import { groupOf, keyIn } from './unique-groups.ts';
 
 /** Two rows have the same value in a unique field, or the same values in a unique group. */
 export interface Duplicate<R> {

@@ -20,9 +20,9 @@ import type { ReadOptions, WriteOptions } from '../../../api/client/places.ts';
 import type { RemoteRows, RowWritten } from '../../../api/client/rows.ts';
 import type { Written } from '../../../api/types/responses.ts';
 import { withOwnSignal } from '../../../platform/system/abort.ts';
-import { hasDependents } from '../writing/row-delete.ts';
-import { checkedIds, checkHasTrash, notInTrash } from '../writing/trash.ts';
+import { checkedIds, checkHasTrash, newestFirst } from '../writing/trash.ts';
 import { sendInGroups } from '../../../api/text/purge-groups.ts';
+import { hasDependents, notInTrash } from '../../../core/schema/row-changes.ts';
 import type { Definition } from '../schema/definition.ts';
 import { idToInsert, insertEdits, invalidId, updateEdits } from '../writing/edits.ts';
 import type { Fields, Input, NumberName, Patch, Row, UniqueName } from '../schema/fields.ts';
@@ -39,12 +39,12 @@ import {
   type QueryOptions,
   whereIn,
 } from '../queries/query-plan.ts';
-import { canHave } from '../relations/relations.ts';
+import { canHave, dependentsOf } from '../relations/relations.ts';
 import { RemoteRelations } from './remote-relations.ts';
 import { RemoteTable } from './remote-table.ts';
 import { snapshotOfOptions, snapshotOfRow } from './snapshot.ts';
 import type { Problem, TrashedRow } from '../reading/rows.ts';
-import { compareRaw, invalidOption } from '../queries/sorting.ts';
+import { invalidOption } from '../queries/sorting.ts';
 import { ExactSum } from '../queries/sum.ts';
 import { warnOfUndefined } from '../queries/undefined-filter.ts';
 import type { Duplicate } from '../relations/unique.ts';
@@ -184,7 +184,7 @@ export class RemoteCollection<F extends Fields> extends Opaque {
   readonly trashed = async (options?: ListOptions): Promise<readonly TrashedRow<Row<F>>[]> => {
     checkHasTrash(this.definition);
     const found = await this.#table.trashed(this.#rows, options);
-    found.sort((a, b) => b.trashedMs - a.trashedMs || compareRaw(a.row.id, b.row.id));
+    found.sort(newestFirst);
     return Object.freeze(found) as readonly TrashedRow<Row<F>>[];
   };
 
@@ -266,7 +266,7 @@ export class RemoteCollection<F extends Fields> extends Opaque {
   readonly toDelete = (id: string): RowOperation => {
     if (!isId(id)) throw invalidId(this.definition);
     if (this.#hasTrash) return this.#operation('trash', id);
-    if (hasDependents(this.definition))
+    if (hasDependents(dependentsOf(this.definition)))
       throw invalidOption(`A row of ${this.definition.name} may have children, documents or files. Use toCascade().`);
     return this.#operation('delete', id);
   };
@@ -322,7 +322,7 @@ export class RemoteCollection<F extends Fields> extends Opaque {
   readonly delete = async (id: string, options: WriteOptions = {}): Promise<Written> => {
     if (!isId(id)) return { dots: [] };
     if (this.#hasTrash) return this.#rows.batch([this.toDelete(id)], options);
-    if (!hasDependents(this.definition)) return this.#rows.delete(this.#table.keyOf(id), options);
+    if (!hasDependents(dependentsOf(this.definition))) return this.#rows.delete(this.#table.keyOf(id), options);
     return this.#inOneSession(options, async (rows, copied) =>
       rows.batch(await this.#relations(waitOf(copied), rows).cascade(this.definition, id), copied),
     );
@@ -337,7 +337,7 @@ export class RemoteCollection<F extends Fields> extends Opaque {
       // The node's message is about an operation of a batch.
       if (!hasCode(error, ['NotFound'])) throw error;
     }
-    throw notInTrash(this.definition, id);
+    throw notInTrash(this.definition.name, id);
   };
 
   /** Deletes a row of the trash for good, as `Collection.purge` does. It does nothing to any other row. Throws `InvalidOption`. */
@@ -362,8 +362,7 @@ export class RemoteCollection<F extends Fields> extends Opaque {
   };
 
   #purge(ids: readonly string[], options: WriteOptions): Promise<Written> {
-    const { documents, files, referrers } = this.definition;
-    const dependents = { documents, files, hasReferrers: referrers.length > 0 };
+    const dependents = dependentsOf(this.definition);
     return this.#rows.batch(
       ids.map((id) => ({ ...this.#operation('purge', id), dependents })),
       options,

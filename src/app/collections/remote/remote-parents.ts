@@ -1,25 +1,80 @@
-/** Finds out over HTTP which referenced rows are missing. relations.ts defines that. A row that the caller may not read is not missing. */
+/** Fetches over HTTP the rows that the row model asks for (src/core/schema/row-state.ts). A row that the caller may not read is not missing. */
 import { ID, isId, isTrashMark, PURGED, TRASHED } from '../../../../crdts/rows/row-layout.ts';
 import type { ReadOptions } from '../../../api/client/places.ts';
 import type { ListedRow, RemoteRows } from '../../../api/client/rows.ts';
+import {
+  cascadingParentsOf,
+  isCascading,
+  isInTrash,
+  isMissing,
+  nothingKnown,
+  placeOf,
+  type RowPlace,
+  type RowSource,
+} from '../../../core/schema/row-state.ts';
 import { withOwnSignal } from '../../../platform/system/abort.ts';
 import type { Definition, Reference } from '../schema/definition.ts';
-import { canHave, isCascading, missingFor } from '../relations/relations.ts';
+import { canHave, missingFor } from '../relations/relations.ts';
 import type { IsMissing } from '../reading/rows.ts';
 
-type Parent = readonly [definition: Definition, id: string];
+const fieldOf = (row: ListedRow | undefined, name: string, type: string): ListedRow['fields'][number] | undefined =>
+  row?.fields.find((each) => each.field === name && each.type === type);
 
-const keyOf = ([{ name }, id]: Parent): string => `${name}/${id}`;
-
-export const hasId = ({ fields }: ListedRow): boolean =>
-  fields.some(({ field, type }) => field === ID && type === 'register');
+export const hasId = (row: ListedRow | undefined): boolean => fieldOf(row, ID, 'register') !== undefined;
 
 /** That hides the row only if its collection has a trash. */
-export const hasTrashMark = ({ fields }: ListedRow): boolean =>
-  fields.some(({ field, type, value }) => field === TRASHED && type === 'register' && isTrashMark(value));
+export const hasTrashMark = (row: ListedRow): boolean => isTrashMark(fieldOf(row, TRASHED, 'register')?.value);
 
-const isPurged = ({ fields }: ListedRow): boolean =>
-  fields.some(({ field, type }) => field === PURGED && type === 'flag');
+export const storedParent = (row: ListedRow, { column }: Reference): unknown =>
+  fieldOf(row, column.storedName, 'register')?.value;
+
+/** Reads rows from responses, by key. It does not hold a corrupt row, or one that `listed` lacks. */
+export const listedRows = (listed: ReadonlyMap<string, ListedRow | undefined>): RowSource => ({
+  holds: (key) => listed.get(key) !== undefined && listed.get(key)?.isDamaged !== true,
+  exists: (key) => hasId(listed.get(key)),
+  isPurged: (key) => fieldOf(listed.get(key), PURGED, 'flag') !== undefined,
+  register: (key, storedName) => fieldOf(listed.get(key), storedName, 'register')?.value,
+});
+
+/** The rows that one call has fetched, with the fields that decide whether they are missing. */
+export class FetchedRows {
+  /** By key. Undefined if the caller may not read the row. */
+  readonly #listed = new Map<string, ListedRow | undefined>();
+  readonly source = listedRows(this.#listed);
+  readonly #rows: RemoteRows;
+  readonly #options: ReadOptions | undefined;
+
+  constructor(rows: RemoteRows, options: ReadOptions | undefined) {
+    this.#rows = rows;
+    this.#options = options;
+  }
+
+  /** Fetches these rows, and those that they cascade from in `source`. It takes at most one request per level of parents. */
+  async fetchWithAncestors(places: readonly RowPlace[], source = this.source): Promise<void> {
+    const reached = new Set<string>();
+    const isNew = ({ key }: RowPlace): boolean => reached.size < reached.add(key).size;
+    for (let level = places.filter(isNew); level.length > 0; ) {
+      await this.#fetch(level.filter(({ key }) => !this.#listed.has(key)));
+      level = level.flatMap((place) => cascadingParentsOf(source, place)).filter(isNew);
+    }
+  }
+
+  async #fetch(places: readonly RowPlace[]): Promise<void> {
+    const keys: string[] = [];
+    for (const { key, collection, id } of places) {
+      if (canHave(collection, id)) keys.push(key);
+      else this.#listed.set(key, { key, fields: [] });
+    }
+    if (keys.length === 0) return;
+    const fields = new Set([ID, PURGED]);
+    for (const { trash, references } of new Set(places.map(({ collection }) => collection))) {
+      if (trash !== undefined) fields.add(TRASHED);
+      for (const { column } of references.filter(isCascading)) fields.add(column.storedName);
+    }
+    const found = await this.#rows.several(keys, { ...withOwnSignal(this.#options), fields: [...fields] });
+    for (const [at, key] of keys.entries()) this.#listed.set(key, found[at]);
+  }
+}
 
 /** The two tests that a `RowReader` takes. */
 export interface ParentTests {
@@ -27,49 +82,20 @@ export interface ParentTests {
   readonly isInTrash: IsMissing;
 }
 
-export const storedParent = ({ fields }: ListedRow, { column }: Reference): unknown =>
-  fields.find(({ field, type }) => field === column.storedName && type === 'register')?.value;
-
-/** `idsOf` returns the values of a reference that the result will be asked about. It takes one request per level of parents. */
+/** `idsOf` returns the values of a reference that the result will be asked about. */
 export async function missingParents(
-  rows: RemoteRows,
+  fetched: FetchedRows,
   definition: Definition,
   idsOf: (reference: Reference) => readonly unknown[],
-  options: ReadOptions | undefined,
 ): Promise<ParentTests> {
-  /** A missing row is either lost, or hidden by a trash or a purge. One that cascades from both kinds counts as lost. */
-  const [lost, hidden] = [new Set<string>(), new Set<string>()];
-  /** For each row that was asked for, the keys of the rows that cascade from it. */
-  const dependents = new Map<string, string[]>();
-  let level: Parent[] = [];
-  const add = (parent: Definition, id: unknown, child?: string): void => {
-    if (!isId(id)) return;
-    const key = keyOf([parent, id]);
-    if (!dependents.has(key)) {
-      dependents.set(key, []);
-      if (canHave(parent, id)) level.push([parent, id]);
-      else lost.add(key);
-    }
-    if (child !== undefined) dependents.get(key)!.push(child);
+  const parentsIn = (reference: Reference): RowPlace[] =>
+    idsOf(reference)
+      .filter(isId)
+      .map((id) => placeOf(reference.parent, id));
+  await fetched.fetchWithAncestors(definition.references.flatMap(parentsIn));
+  const source = { ...fetched.source, known: nothingKnown() };
+  return {
+    isMissing: missingFor(definition, (parent, id) => isMissing(source, parent, id)),
+    isInTrash: missingFor(definition, (parent, id) => isInTrash(source, parent, id)),
   };
-  for (const reference of definition.references) for (const id of idsOf(reference)) add(reference.parent, id);
-  while (level.length > 0) {
-    const parents = level;
-    level = [];
-    const cascading = new Set(parents.flatMap(([{ references }]) => references.filter(isCascading)));
-    const marks = parents.some(([{ trash }]) => trash !== undefined) ? [TRASHED, PURGED] : [PURGED];
-    const fields = [ID, ...marks, ...new Set(Array.from(cascading, ({ column }) => column.storedName))];
-    const found = await rows.several(parents.map(keyOf), { ...withOwnSignal(options), fields });
-    for (const [at, [{ references, trash }]] of parents.entries()) {
-      const row = found[at];
-      if (row === undefined || row.isDamaged) continue;
-      if (trash !== undefined && hasTrashMark(row)) hidden.add(row.key);
-      if (!hasId(row)) (isPurged(row) ? hidden : lost).add(row.key);
-      else for (const each of references.filter(isCascading)) add(each.parent, storedParent(row, each), row.key);
-    }
-  }
-  for (const keys of [lost, hidden]) for (const key of keys) for (const child of dependents.get(key)!) keys.add(child);
-  const testOf = (test: (key: string) => boolean): IsMissing =>
-    missingFor(definition, (parent, id) => test(keyOf([parent, id])));
-  return { isMissing: testOf((key) => lost.has(key) || hidden.has(key)), isInTrash: testOf((key) => !lost.has(key)) };
 }

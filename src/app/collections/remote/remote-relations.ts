@@ -9,29 +9,29 @@ import type { BatchOperation, RowOperation } from '../../../api/client/batch.ts'
 import type { ReadOptions } from '../../../api/client/places.ts';
 import type { RemoteRows } from '../../../api/client/rows.ts';
 import { belongingKeysAt } from '../../../core/schema/belongings.ts';
+import {
+  cycleIssue,
+  formsTree,
+  type Group,
+  isClaim,
+  noRowIssue,
+  takenIssue,
+  type Values,
+} from '../../../core/schema/row-checks.ts';
+import { placeOf, type RowSource } from '../../../core/schema/row-state.ts';
 import { equality } from '../queries/conditions.ts';
-import type { Column, Definition, Reference } from '../schema/definition.ts';
+import type { Definition, Reference } from '../schema/definition.ts';
 import { invalidRow, registerOf } from '../writing/edits.ts';
 import { isSame } from '../schema/equality.ts';
 import type { IncludePlan } from '../queries/include.ts';
 import { planOf, type QueryPlan, withCondition } from '../queries/query-plan.ts';
-import { canHave, cascadeFrom, CYCLIC, isCascading } from '../relations/relations.ts';
-import { missingParents, storedParent } from './remote-parents.ts';
+import { cascadeFrom } from '../relations/relations.ts';
+import { FetchedRows, missingParents } from './remote-parents.ts';
 import { RemoteTable } from './remote-table.ts';
 import type { AnyRow } from '../reading/rows.ts';
 import { compareRaw } from '../queries/sorting.ts';
 import { claimsPlan, type Duplicate } from '../relations/unique.ts';
-import {
-  type Group,
-  groupOf,
-  isClaim,
-  keyIn,
-  takenIssue,
-  type Values,
-  valuesIn,
-  writtenIn,
-  writtenValues,
-} from '../relations/unique-groups.ts';
+import { groupOf, keyIn, valuesIn, writtenIn, writtenValues } from '../relations/unique-groups.ts';
 import type { Issue } from '../schema/validation.ts';
 
 /** That of `POST /v1/batch`. */
@@ -123,16 +123,22 @@ export class RemoteRelations {
   ): Promise<void> {
     const before = earlier.filter((each) => each.type === 'row');
     const parentIds = ({ column }: Reference): unknown[] => [writtenIn(edits, column)?.value];
-    const { isMissing } = await missingParents(this.#rows, definition, parentIds, this.#options);
+    const fetched = new FetchedRows(this.#rows, this.#options);
+    const { isMissing } = await missingParents(fetched, definition, parentIds);
     const issues: Issue[] = [];
-    for (const { column, parent } of definition.references) {
-      const value = writtenIn(edits, column)?.value;
-      if (value === undefined) continue;
-      const last = before.findLast(({ key, op }) => op !== 'update' && key === `${parent.name}/${value as string}`);
-      if (last ? last.op !== 'insert' && last.op !== 'restore' : isMissing(column, value as string))
-        issues.push({ field: column.name, message: `there is no row with the id ${value as string}` });
-      else if (kind === 'update' && (await this.#closesCycle(definition, id, column, value, before)))
-        issues.push({ field: column.name, message: CYCLIC });
+    for (const reference of definition.references) {
+      const { column, parent } = reference;
+      const parentId = writtenIn(edits, column)?.value as string | undefined;
+      if (parentId === undefined) continue;
+      const last = before.findLast(({ key, op }) => op !== 'update' && key === `${parent.name}/${parentId}`);
+      if (last ? last.op !== 'insert' && last.op !== 'restore' : isMissing(column, parentId))
+        issues.push(noRowIssue(reference, parentId));
+      else if (kind === 'update' && formsTree(reference)) {
+        const source = afterOperations(fetched.source, before);
+        await fetched.fetchWithAncestors([placeOf(parent, parentId)], source);
+        const issue = cycleIssue(source, reference, id, parentId);
+        if (issue !== undefined) issues.push(issue);
+      }
     }
     for (const group of definition.uniques) {
       const written = writtenValues(definition, group, kind, edits);
@@ -144,31 +150,6 @@ export class RemoteRelations {
       issues.push(takenIssue(group, field, isHidden));
     }
     if (issues.length > 0) throw invalidRow(definition, issues);
-  }
-
-  /** True if the row would cascade from itself with this parent. It takes one request per ancestor. */
-  async #closesCycle(
-    definition: Definition,
-    id: string,
-    column: Column,
-    parent: unknown,
-    earlier: readonly RowOperation[],
-  ): Promise<boolean> {
-    const references = definition.references.filter((each) => isCascading(each) && each.parent === definition);
-    const options = { ...this.#options, fields: references.map((each) => each.column.storedName) };
-    const ancestors = new Set(references.some((each) => each.column === column) ? [parent] : []);
-    for (const ancestor of ancestors) {
-      if (ancestor === id) return true;
-      if (!canHave(definition, ancestor)) continue;
-      const key = `${definition.name}/${ancestor}`;
-      const [row] = await this.#rows.several([key], options);
-      const edits = earlier.flatMap((each) => (each.key === key && each.edits) || []).toReversed();
-      for (const reference of references) {
-        const written = writtenIn(edits, reference.column);
-        ancestors.add(written ? written.value : row && storedParent(row, reference));
-      }
-    }
-    return false;
   }
 
   /** Returns the id of another row that has the values. */
@@ -236,6 +217,16 @@ export class RemoteRelations {
     }
     return operations;
   }
+}
+
+/** Returns a source whose registers are as the operations leave them. */
+function afterOperations(source: RowSource, operations: readonly RowOperation[]): RowSource {
+  const register = (key: string, storedName: string): unknown => {
+    const edits = operations.flatMap((each) => (each.key === key && each.edits) || []);
+    const last = edits.findLast(({ field, type }) => field === storedName && type === 'register');
+    return last === undefined ? source.register(key, storedName) : last.value;
+  };
+  return { ...source, register };
 }
 
 function checkSize(count: number): void {

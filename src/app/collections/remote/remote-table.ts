@@ -19,7 +19,7 @@ import { isSelected } from '../queries/query.ts';
 import { listedIds, planOf, type QueryPlan } from '../queries/query-plan.ts';
 import { Readings } from '../reading/readings.ts';
 import { canHave, mapOf } from '../relations/relations.ts';
-import { hasId, missingParents, type ParentTests, storedParent } from './remote-parents.ts';
+import { FetchedRows, hasId, missingParents, type ParentTests, storedParent } from './remote-parents.ts';
 import { rowOfValues, type ValidRow } from '../queries/row-list.ts';
 import {
   type AnyRow,
@@ -306,7 +306,8 @@ export class RemoteTable {
     idsOf: (reference: Reference) => unknown[],
     options: ReadOptions | undefined,
   ): Promise<ParentTests> {
-    return this.#shows === 'stored' ? NONE_MISSING : missingParents(rows, this.#definition, idsOf, options);
+    if (this.#shows === 'stored') return NONE_MISSING;
+    return missingParents(new FetchedRows(rows, options), this.#definition, idsOf);
   }
 
   #decode(reader: RowReader, listed: ListedRow): StoredRow | undefined {

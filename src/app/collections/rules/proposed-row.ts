@@ -2,7 +2,7 @@
 import { documentsAt } from '../../../../crdts/documents/chunk-path.ts';
 import { isPresent } from '../../../../crdts/handles/host.ts';
 import { isSameBytes } from '../../../../crdts/encoding/bytes.ts';
-import { keyPrefix, nameAt, parsePath, type Path, typed, typeOf } from '../../../../crdts/encoding/path.ts';
+import { nameAt, parsePath, type Path, typeOf } from '../../../../crdts/encoding/path.ts';
 import { isPosition } from '../../../../crdts/lists/positions.ts';
 import { type Entry, ofKind } from '../../../../crdts/records/record.ts';
 import { EDITED_SUFFIX, ID_SUFFIX, ORDER_SUFFIX, suffixOf, TRASHED_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
@@ -13,6 +13,7 @@ import type { SpaceReader, PathEntries } from '../../../core/replica/rules/valid
 import type { Change, RestoreOf } from '../../../core/replica/rules/validation/rule.ts';
 import { hasHappenedIn } from '../../../core/replica/stock/stock-validation.ts';
 import { except } from '../../../core/replica/rules/compensation/values.ts';
+import { existsIn, mapAt } from '../../../core/schema/row-records.ts';
 import type { Column, Definition } from '../schema/definition.ts';
 import { recordsOf } from './read-rows.ts';
 import { rowOfRecords } from '../reading/row-records.ts';
@@ -76,7 +77,7 @@ export class ProposedRow {
     this.#decoder = decoder;
     this.#reader = reader;
     this.#key = `${prefix}${decoder.definition.name}/${id}`;
-    this.#map = typed(keyPrefix(this.#key), 'map');
+    this.#map = mapAt(this.#key);
   }
 
   /** The collection under the row's prefix. */
@@ -191,8 +192,7 @@ export class ProposedRow {
   }
 
   #existsIn({ records }: SpaceReader): boolean {
-    const path = this.#map + ID_SUFFIX;
-    return isPresent(path, records.entries(path), records.nowMs()) && !hasOutlivedDelete(records, this.#map);
+    return existsIn(records, this.#map) && !hasOutlivedDelete(records, this.#map);
   }
 
   #nameOf(path: Path): string {

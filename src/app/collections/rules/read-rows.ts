@@ -8,19 +8,13 @@
  */
 import { readStored } from '../../../../crdts/errors/corruption.ts';
 import { HearsayError } from '../../../../crdts/errors/error.ts';
-import {
-  endOfPrefix,
-  keyPrefix,
-  keysPrefix,
-  nameAt,
-  PATH_BYTES_MAX,
-  type Path,
-  typed,
-} from '../../../../crdts/encoding/path.ts';
+import { endOfPrefix, keysPrefix, nameAt, type Path } from '../../../../crdts/encoding/path.ts';
 import { addToGroup } from '../../../../crdts/ordered/groups.ts';
 import { isId, suffixOf } from '../../../../crdts/rows/row-layout.ts';
 import { registerValue } from '../../../../crdts/types/register.ts';
 import { indexNotReady, type PathEntries, type SpaceReader } from '../../../core/replica/rules/validation/reader.ts';
+import { mapAt, possibleMapAt } from '../../../core/schema/row-records.ts';
+import { isErased, isMissing } from '../../../core/schema/row-state.ts';
 import { columnIn, type Condition, conditionsOf, equality, meetsAll } from '../queries/conditions.ts';
 import type { Definition } from '../schema/definition.ts';
 import type { Fields, Row } from '../schema/fields.ts';
@@ -30,7 +24,7 @@ import { bestFit, type Fit, rangeOf } from '../indexes/fit.ts';
 import { idOfName, nameOfId } from '../indexes/layout.ts';
 import { isCorruptIndex, type MemberIndexes, type Usable } from '../indexes/member-indexes.ts';
 import { planOf, type QueryPlan } from '../queries/query-plan.ts';
-import { isErased, isMissing, missingFor, snapshotOf } from '../relations/relations.ts';
+import { missingFor, snapshotOf } from '../relations/relations.ts';
 import { RowBuckets } from './row-buckets.ts';
 import { rowOfRecords } from '../reading/row-records.ts';
 import { type AnyRow, RowReader } from '../reading/rows.ts';
@@ -158,8 +152,8 @@ class ValidatedRows {
   }
 
   get(id: unknown): AnyRow | undefined {
-    const map = isId(id) ? mapOrNull(`${this.#definition.name}/${id}`) : null;
-    return map === null ? undefined : this.#decode(id as string, map, recordsOf(this.#reader, map));
+    const map = isId(id) ? possibleMapAt(`${this.#definition.name}/${id}`) : undefined;
+    return map === undefined ? undefined : this.#decode(id as string, map, recordsOf(this.#reader, map));
   }
 
   #known(id: string): AnyRow | undefined {
@@ -201,7 +195,7 @@ class ValidatedRows {
     const rows: AnyRow[] = [];
     for (const [key, records] of byKey) {
       const id = key.slice(this.#definition.name.length + 1);
-      const map = typed(keyPrefix(key), 'map');
+      const map = mapAt(key);
       const own = records.filter(([path]) => path.startsWith(map));
       const row = isId(id) ? this.#decode(id, map, own) : undefined;
       if (row === undefined) continue;
@@ -273,8 +267,8 @@ class ValidatedRows {
   #valueOf(id: string, name: string): unknown {
     const column = this.#definition.columns.get(name);
     if (column?.type !== 'register') return name === 'id' ? id : this.#known(id)?.[name];
-    const map = mapOrNull(`${this.#definition.name}/${id}`);
-    if (map === null) return undefined;
+    const map = possibleMapAt(`${this.#definition.name}/${id}`);
+    if (map === undefined) return undefined;
     const { records } = this.#reader;
     const path = map + suffixOf(column.storedName, 'register');
     const input = readStored(path, () => registerValue(records.entries(path), records.nowMs()));
@@ -292,7 +286,3 @@ function inKeyOrder(ids: readonly string[]): string[] {
 /** A rule must not wait for an index that it cannot use. */
 const mayFit = ({ indexes }: Definition, conditions: readonly Condition[]): boolean =>
   conditions.some(({ name, values, bound }) => (values ?? bound) && indexes.some(([first]) => first?.[0] === name));
-
-/** The id often comes from the writer. One that is too long for a key names no row. */
-const mapOrNull = (key: string): Path | null =>
-  keysPrefix(key).length + 2 > PATH_BYTES_MAX ? null : typed(keyPrefix(key), 'map');

@@ -18,27 +18,24 @@ import { decodeValue, rivals } from '../../../../crdts/types/register.ts';
 import type { SpaceReader } from '../../../core/replica/rules/validation/reader.ts';
 import { type Change, isCounter, type ProposedBatch } from '../../../core/replica/rules/validation/rule.ts';
 import { except } from '../../../core/replica/rules/compensation/values.ts';
+import { cycleIssue, isClaim, takenIssue } from '../../../core/schema/row-checks.ts';
+import {
+  hasId,
+  hiddenAs,
+  isBelow,
+  isCascading,
+  isErased,
+  leadsToCycle,
+  parentIdOf,
+  suffixOfReference,
+} from '../../../core/schema/row-state.ts';
 import type { Definition, Reference } from '../schema/definition.ts';
 import { isSame } from '../schema/equality.ts';
 import { isRemoval, type ProposedRow } from './proposed-row.ts';
 import { storedRowsWith } from './read-rows.ts';
-import {
-  closesCycle,
-  CYCLIC,
-  hasId,
-  isBelow,
-  isCascading,
-  isErased,
-  isMissing,
-  leadsToCycle,
-  mapOf,
-  ORPHAN_REASON,
-  parentIdOf,
-  snapshotOf,
-  suffixOfReference,
-} from '../relations/relations.ts';
+import { mapOf, ORPHAN_REASON, snapshotOf } from '../relations/relations.ts';
 import type { AnyRow } from '../reading/rows.ts';
-import { isClaim, takenIssue, valuesIn } from '../relations/unique-groups.ts';
+import { valuesIn } from '../relations/unique-groups.ts';
 import { describe } from '../schema/validation.ts';
 
 const MOVED = 'Somebody has moved a part of this elsewhere meanwhile. Delete it again.';
@@ -68,7 +65,7 @@ export function checkNotMoved(row: ProposedRow, batch: ProposedBatch): true | st
 function hasLeft(row: ProposedRow, reference: Reference, { after }: SpaceReader): boolean {
   const change = changeOf(row, reference);
   if (change === undefined) return false;
-  if (parentIdOf(after.records, reference, row.id) !== undefined) return true;
+  if (parentIdOf(snapshotOf(after.records), reference, row.id) !== undefined) return true;
   // The reference is empty. That alone proves no concurrent edit, because a leaf also repeats its own removals
   // (row-delete.ts). Only a concurrent edit leaves the flag `~edited` after the delete.
   return rivals(change.before, 0).length === 0 && isEdited(after, row);
@@ -77,7 +74,7 @@ function hasLeft(row: ProposedRow, reference: Reference, { after }: SpaceReader)
 /** True if the batch deletes a row of `definition` other than `row` and its own children. */
 function deletesRowOf(definition: Definition, row: ProposedRow, { reader, changes }: ProposedBatch): boolean {
   const prefix = keysPrefix(`${definition.name}/`);
-  const goesWithRow = isBelow(reader.records, `${row.definition.name}/${row.id}`);
+  const goesWithRow = isBelow(snapshotOf(reader.records), `${row.definition.name}/${row.id}`);
   return changes
     .filter((change) => change.path.startsWith(prefix) && change.path.endsWith(ID_SUFFIX) && isRemoval(change))
     .some(({ path }) => !goesWithRow(definition, nameAt(path, 0).slice(definition.name.length + 1)));
@@ -139,7 +136,7 @@ function isRestored(row: ProposedRow, { reader, restoreOf }: ProposedBatch, allo
   const changes = valuesOf(row);
   if (restoreOf === undefined || changes.length === 0) return false;
   return parentsIn(reader.after, row).some(([{ parent }, id]) => {
-    const restores = hasId(reader.after.records, parent, id)
+    const restores = hasId(snapshotOf(reader.after.records), parent, id)
       ? changes.map(({ path }) => restoreOf(path, mapOf(parent, id)))
       : [undefined];
     return restores.every((restore) => restore !== undefined && (restore.isExact || allowsInexact));
@@ -151,8 +148,12 @@ function isRefilled(row: ProposedRow, { reader, restoreOf }: ProposedBatch): boo
   const isIt = (change: Change): boolean => {
     const { path, before } = change;
     const reference = clearingAt(row, path);
-    const id = reference && parentIdOf(reader.after.records, reference, row.id);
-    if (id === undefined || rivals(before, 0).length > 0 || !hasId(reader.after.records, reference!.parent, id))
+    const id = reference && parentIdOf(snapshotOf(reader.after.records), reference, row.id);
+    if (
+      id === undefined ||
+      rivals(before, 0).length > 0 ||
+      !hasId(snapshotOf(reader.after.records), reference!.parent, id)
+    )
       return false;
     return restoreOf?.wasClearedWith(change, mapOf(reference!.parent, id)) === true;
   };
@@ -174,7 +175,7 @@ const isUnique = (row: ProposedRow, batch: ProposedBatch): boolean =>
 function parentsIn({ records }: SpaceReader, { definition, id }: ProposedRow): (readonly [Reference, string])[] {
   if (leadsToCycle(snapshotOf(records), definition, id)) return [];
   return definition.references.filter(isCascading).flatMap((reference) => {
-    const parent = parentIdOf(records, reference, id);
+    const parent = parentIdOf(snapshotOf(records), reference, id);
     return parent === undefined ? [] : [[reference, parent] as const];
   });
 }
@@ -195,14 +196,12 @@ export function checkParents(row: ProposedRow, after: AnyRow, { reader, restoreO
     const parent = after[field] as string | undefined;
     if (parent === undefined) continue;
     if (isErasedAfter(reader, reference.parent, parent)) return ORPHAN_REASON;
-    if (before !== null && before.row[field] !== parent && closesCycle(reader.after.records, reference, id, parent))
-      return `Invalid row for ${definition.name}: ${describe([{ field, message: CYCLIC }])}.`;
+    const isMove = before !== null && before.row[field] !== parent;
+    const issue = isMove ? cycleIssue(snapshotOf(reader.after.records), reference, id, parent) : undefined;
+    if (issue !== undefined) return `Invalid row for ${definition.name}: ${describe([issue])}.`;
   }
   return true;
 }
-
-const isHiddenByTrash = (reader: SpaceReader, definition: Definition, id: string): boolean =>
-  isMissing(snapshotOf(reader.after.records), definition, id) && !isErasedAfter(reader, definition, id);
 
 /** A row that has a duplicate already may keep its value. An orphan's value is taken, because its parent may return. */
 export function checkUnique(row: ProposedRow, after: AnyRow, { reader }: ProposedBatch): true | string {
@@ -212,7 +211,12 @@ export function checkUnique(row: ProposedRow, after: AnyRow, { reader }: Propose
     if (changed === undefined || !isClaim(group, after)) return [];
     const claimants = storedRowsWith(reader.after, definition, valuesIn(group, after));
     const claimant = claimants.find(({ id }) => id !== row.id);
-    return claimant ? [takenIssue(group, changed, isHiddenByTrash(reader, definition, claimant.id))] : [];
+    if (claimant === undefined) return [];
+    return takenIssue(
+      group,
+      changed,
+      hiddenAs(snapshotOf(reader.after.records), definition, claimant.id) === 'trashed',
+    );
   });
   return issues.length === 0 || `Invalid row for ${definition.name}: ${describe(issues)}.`;
 }

@@ -3,7 +3,7 @@
  * delete a row may also restore it. Its `action` tells the two apart, and both from a purge.
  *
  * A row's *mark* is its register `~trashed`: the time of the delete, or false after a restore
- * (src/app/collections/writing/trash.ts). A purge replaces the row with the *flag* `~purged` until its children are
+ * (src/core/schema/row-changes.ts). A purge replaces the row with the *flag* `~purged` until its children are
  * gone. A member *closes* a row whose retention is over with a *closure*, which repeats the mark as a default
  * (crdts/rows/closed-mark.ts). Two writes *meet* if they are concurrent.
  */
@@ -13,9 +13,10 @@ import { EDITED_SUFFIX, isTrashMark, PURGED_SUFFIX, TRASHED_SUFFIX } from '../..
 import { decodeValue } from '../../../../crdts/types/register.ts';
 import type { Change, ProposedBatch } from '../../../core/replica/rules/validation/rule.ts';
 import { except } from '../../../core/replica/rules/compensation/values.ts';
+import { isPurged, isTrashed } from '../../../core/schema/row-state.ts';
 import { isRemoval, type ProposedRow } from './proposed-row.ts';
 import { isEdited, onlyAdds } from './relation-rules.ts';
-import { isPurged, isTrashed, mapOf, PURGED_REASON } from '../relations/relations.ts';
+import { mapOf, PURGED_REASON, snapshotOf } from '../relations/relations.ts';
 
 const RESTORED = 'Somebody has restored it from the trash meanwhile.';
 const NOT_IN_TRASH = 'Only a row in the trash can be purged.';
@@ -57,7 +58,8 @@ export function isTrashRemains(row: ProposedRow, change: Change): boolean {
 /** Refuses a purge that has met a saved restore, and whatever else would make members remove the children of a row that is not in the trash. */
 export function checkPurge(row: ProposedRow, batch: ProposedBatch): true | string {
   const { definition, id, before } = row;
-  const { records, after } = batch.reader;
+  const { after } = batch.reader;
+  const [rows, rowsAfter] = [snapshotOf(batch.reader.records), snapshotOf(after.records)];
   const flag = changeAt(row, PURGED_SUFFIX);
   if (row.existsAfter && flag !== undefined) return BEING_PURGED;
   const mark = row.existsAfter && definition.trash ? changeAt(row, TRASHED_SUFFIX) : undefined;
@@ -66,14 +68,13 @@ export function checkPurge(row: ProposedRow, batch: ProposedBatch): true | strin
   if (mark !== undefined && closuresIn(mark.before).length > 0 && trashActionsOf(row).includes('restore'))
     return PURGED_REASON;
   // Only members end a purge. Its remaining children would otherwise stay, and a new row with the id would get them.
-  if (before === null && isPurged(records, definition, id) && !isPurged(after.records, definition, id))
-    return BEING_PURGED;
-  if (row.existsAfter) return before !== null || !isPurged(records, definition, id) || BEING_PURGED;
+  if (before === null && isPurged(rows, definition, id) && !isPurged(rowsAfter, definition, id)) return BEING_PURGED;
+  if (row.existsAfter) return before !== null || !isPurged(rows, definition, id) || BEING_PURGED;
   if (definition.trash === undefined) return true;
   if (before === null) return checkTooLate(row, batch);
   const mayHaveMetRestore = isEdited(after, row) && changeAt(row, TRASHED_SUFFIX) !== undefined;
-  if (isTrashed(records, definition, id)) {
-    const isTrashedAgain = isTrashed(after.records, definition, id) && !removesMark(row);
+  if (isTrashed(rows, definition, id)) {
+    const isTrashedAgain = isTrashed(rowsAfter, definition, id) && !removesMark(row);
     return !(isTrashedAgain && (flag !== undefined || mayHaveMetRestore)) || RESTORED;
   }
   if (mayHaveMetRestore) return RESTORED;

@@ -117,7 +117,7 @@ class Comparison {
   async read(remote: RemoteRows, space: string | undefined): Promise<void> {
     const { signal, onProgress } = this.#options;
     const [old, next] = [new Catalog(this.#before, space), new Catalog(this.#after, space)];
-    const prober = new Prober(remote, next, signal);
+    const prober = new Prober(remote, signal);
     for await (const [name, rows] of pagesOf(remote, [old, next], signal)) {
       const [before, after] = [old.collection(name), next.collection(name)];
       for (const tally of this.#addPair(before?.description, after)) {

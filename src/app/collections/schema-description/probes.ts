@@ -2,11 +2,12 @@
 import { ID, TRASHED } from '../../../../crdts/rows/row-layout.ts';
 import type { Value } from '../../../../crdts/encoding/value.ts';
 import type { ListedRow, RemoteRows } from '../../../api/client/rows.ts';
-import type { Catalog, DescribedCollection } from '../../../core/schema/catalog.ts';
+import type { DescribedCollection } from '../../../core/schema/catalog.ts';
 import type { FieldDescription } from '../../../core/schema/description.ts';
+import { isFilled } from '../../../core/schema/row-checks.ts';
+import { isAbsent, placeOf } from '../../../core/schema/row-state.ts';
 import { keyOf } from '../schema/equality.ts';
-import { hasId, hasTrashMark } from '../remote/remote-parents.ts';
-import { isFilled } from '../relations/unique-groups.ts';
+import { hasTrashMark, listedRows } from '../remote/remote-parents.ts';
 import { type Probe, twinIn } from './differences.ts';
 
 /** Some rows of one collection, with both of its versions. */
@@ -19,12 +20,10 @@ export interface RowsToProbe {
 /** For one space. It remembers each value of a new unique field. */
 export class Prober {
   readonly #remote: RemoteRows;
-  readonly #next: Catalog;
   readonly #signal: AbortSignal | undefined;
   readonly #claims = new Set<string>();
 
-  constructor(remote: RemoteRows, next: Catalog, signal: AbortSignal | undefined) {
-    this.#next = next;
+  constructor(remote: RemoteRows, signal: AbortSignal | undefined) {
     this.#remote = remote;
     this.#signal = signal;
   }
@@ -49,17 +48,16 @@ export class Prober {
   }
 
   async #orphans({ rows, after }: RowsToProbe, field: FieldDescription): Promise<ListedRow[]> {
-    const parentOf = (row: ListedRow): string | undefined => {
+    const { parent } = after.references.find(({ column }) => column.name === field.name)!;
+    const children = rows.flatMap((row) => {
       const id = shownIn(row, after, field.name) as string | undefined;
-      return id && `${after.under}${field.reference?.collection}/${id}`;
-    };
-    const keys = [...new Set(rows.flatMap((row) => parentOf(row) ?? []))];
+      return id ? { row, place: placeOf(parent, id) } : [];
+    });
+    const keys = [...new Set(children.map(({ place }) => place.key))];
     const parents = await this.#remote.several(keys, { fields: [ID, TRASHED], signal: this.#signal });
+    const source = listedRows(new Map(keys.map((key, at) => [key, parents[at]])));
     // A new reference to a trashed parent hides its row too, and the purge of that parent deletes it.
-    const isMissing = (parent: ListedRow): boolean =>
-      !hasId(parent) || (hasTrashMark(parent) && this.#next.collectionAt(parent.key)?.description.trash !== undefined);
-    const missing = new Set(parents.flatMap((parent) => (parent !== undefined && isMissing(parent) ? parent.key : [])));
-    return rows.filter((row) => missing.has(parentOf(row) ?? ''));
+    return children.filter(({ place }) => isAbsent(source, place)).map(({ row }) => row);
   }
 
   /** Returns the rows whose values an earlier row has claimed. */

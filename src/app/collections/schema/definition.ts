@@ -6,7 +6,7 @@
  *     id        a register. The row exists while it is set. Only `insert` writes it, so a delete beats an edit
  *     ~edited   a flag that each update enables. Without `id`, it proves that the other fields are leftovers
  *     ~order    a register with the row's position in the manual order (crdts/lists/positions.ts)
- *     ~trashed  a register with the time of the delete while the row is in the trash, and false after a restore (trash.ts)
+ *     ~trashed  a register with the time of the delete while the row is in the trash, and false after a restore
  *     ~purged   a flag that stays in place of a purged row until members have removed its children
  *
  * `~edited` sorts after `id`, so an import that is cut into batches never shows it first.

@@ -90,7 +90,7 @@ class LateSeeds {
         .join();
       if (this.#tried.get(map) === ids) return true;
       // The flag `~purged` must stay until members have removed the row's children
-      // (src/app/collections/writing/trash.ts).
+      // (src/core/schema/row-changes.ts).
       const removals = isOn(host.entries(map + EDITED_SUFFIX), 0)
         ? [removeRecord(map + ID_SUFFIX)]
         : removalsUnder(host, map).filter(({ path }) => path !== map + PURGED_SUFFIX);

@@ -1,5 +1,6 @@
 /**
- * Deletes a row, with what belongs to it. src/core/schema/cascade.ts plans that.
+ * Deletes a row, with what belongs to it. src/core/schema/cascade.ts plans that, and row-changes.ts beside it has
+ * the edits. This file adds what a leaf needs.
  *
  * On a leaf, a member may yet refuse this device's earlier removal of a tag or an optional value, and would then put
  * that value back into the deleted row. So the delete repeats those removals, and rules validate them with it.
@@ -13,28 +14,25 @@ import { removalsUnder } from '../../../../crdts/handles/host.ts';
 import { endOfPrefix, type Path, typeOf } from '../../../../crdts/encoding/path.ts';
 import { type Entry, ofKind } from '../../../../crdts/records/record.ts';
 import { EDITED_SUFFIX, ID_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
-import { removeRecord, writeTombstone } from '../../../../crdts/types/register.ts';
+import { writeTombstone } from '../../../../crdts/types/register.ts';
 import { isProvisional } from '../../../api/store/space/provisional.ts';
 import type { WritingHost } from '../../../api/store/space/store-host.ts';
 import { unsentIn } from '../../../api/store/space/withheld-items.ts';
 import { SLICE_RECORDS } from '../../../core/replica/data/removals.ts';
 import { unclaimedIn } from '../../../core/replica/outcomes/lost-rows.ts';
+import { eraseCascade, eraseMap, type Eraser, hasDependents } from '../../../core/schema/row-changes.ts';
+import { isBelow, isCascading } from '../../../core/schema/row-state.ts';
 import { BATCH_OPERATIONS_MAX } from '../../../runtime/node/limits.ts';
 import type { Write } from '../../../runtime/node/write.ts';
-import type { Definition } from '../schema/definition.ts';
+import type { Hub } from '../../live/hub.ts';
 import { parentsOf } from '../relations/parents.ts';
 import { type Parts, partsOf } from '../parts.ts';
-import { belongingsOf, cascadeFrom, isBelow, isCascading, mapOf, suffixOfReference } from '../relations/relations.ts';
-import type { Table } from '../reading/table.ts';
-
-/** True if other keys may belong to a row. */
-export const hasDependents = ({ referrers, documents, files }: Definition): boolean =>
-  referrers.length + documents.length + files.length > 0;
+import { cascadeFrom, dependentsOf } from '../relations/relations.ts';
 
 /** Also deletes the row's documents, files and cascading children, and clears the other references to them all. */
 export function deleteRow(host: WritingHost, parts: Parts, id: string): Write {
   const { definition, hub } = parts.table;
-  if (!hasDependents(definition)) return deleteMap(host, parts.table.pathOf(id), hub.source.isLeaf);
+  if (!hasDependents(dependentsOf(definition))) return eraseMap(eraserOf(host, hub), parts.table.pathOf(id));
   return host.batch(() => {
     const { searches, deleted, cleared, size } = cascadeFrom(definition, id, parts.table.exists(id) ? 'rows' : 'none');
     for (const { referrer, parentIds, add } of searches) {
@@ -49,22 +47,22 @@ export function deleteRow(host: WritingHost, parts: Parts, id: string): Write {
       ...movesOutOf(parts, id),
       ...rows.slice(1).flatMap((row) => partsOf(hub, row.collection).moves.of(row.id)),
     ];
-    // A clearing does not mark its row as edited. It leaves nothing behind if it meets the delete of that row.
-    void host.write(
-      cleared().map((row) => removeRecord(mapOf(row.collection, row.id) + suffixOfReference(row.referrer))),
-    );
-    for (const [at, row] of rows.entries())
-      eraseRow(host, partsOf(hub, row.collection).table, row.id, at === 0 ? dependsOn : []);
+    eraseCascade(eraserOf(host, hub, new Map([[parts.table.pathOf(id), dependsOn]])), deleted, cleared());
   });
 }
 
-/** Deletes one row with its documents and files. It must run inside a batch. */
-export function eraseRow(host: WritingHost, table: Table, id: string, dependsOn: readonly Dot[]): void {
-  // The documents and files of a row that is gone already are listed as unsaved, and stay until they are dismissed (orphans.ts).
-  const belongings = table.exists(id) ? belongingsOf(table.definition, id) : [];
-  void deleteMap(host, table.pathOf(id), table.hub.source.isLeaf, dependsOn);
-  for (const prefix of belongings) void host.removeUnder(prefix);
-}
+/** `dependencies` has the events that the removal of a row depends on, by the path of its map. */
+export const eraserOf = (
+  host: WritingHost,
+  hub: Hub,
+  dependencies?: ReadonlyMap<Path, readonly Dot[]>,
+): Eraser<Write> => ({
+  records: parentsOf(hub).records,
+  write: (edits) => host.write(edits),
+  removeUnder: (prefix) => host.removeUnder(prefix),
+  removeMap: (map) => (hub.source.isLeaf ? removeOnLeaf(host, map, dependencies?.get(map)) : host.removeUnder(map)),
+  hasUnclaimed: (map) => unclaimedIn(host, map).length > 0,
+});
 
 /** Returns the events of this leaf's unvalidated moves out of a row, and out of the rows that cascade from it. */
 export function movesOutOf({ table: { definition, hub } }: Parts, id: string): Dot[] {
@@ -82,10 +80,7 @@ export function movesOutOf({ table: { definition, hub } }: Parts, id: string): D
   return dots;
 }
 
-function deleteMap(host: WritingHost, map: Path, isLeaf: boolean, dependsOn: readonly Dot[] = []): Write {
-  // The row is deleted already, and this delete has not seen the edits that it hides.
-  if (unclaimedIn(host, map).length > 0) return host.write([writeTombstone(map + ID_SUFFIX)]);
-  if (!isLeaf) return host.removeUnder(map);
+function removeOnLeaf(host: WritingHost, map: Path, dependsOn: readonly Dot[] = []): Write {
   const remove = (): Write =>
     dependsOn.length === 0
       ? host.removeUnder(map)

@@ -1,95 +1,67 @@
-/**
- * The trash of a collection. docs/internals/decisions/0037-trash.md gives the reasons.
- *
- *     shown ──delete──▶ trashed ──purge, or the retention ends──▶ purged ──members have removed the children──▶ gone
- *       ▲                  │
- *       └──restore, undo───┘
- *
- * A delete writes only the register `~trashed`. The row is then missing for every reader (relations.ts), which hides all that
- * cascades from it. Nothing else changes, so whatever others do concurrently is still there after a restore.
- *
- * A restore writes false instead of removing the mark. If it meets a purge, that value is left over, and is listed as unsaved like any
- * edit of a deleted row.
- *
- * A device never removes children, because its view of them may be stale. It may also lack a part of a document. So it leaves `~purged` in place of the row, and members do
- * the rest (src/api/store/features/trash-purge.ts).
- */
-import { hasCode, HearsayError } from '../../../../crdts/errors/error.ts';
-import { closuresIn } from '../../../../crdts/rows/closed-mark.ts';
-import { EDITED_SUFFIX, PURGED_SUFFIX, TRASHED_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
-import { setRegister } from '../../../../crdts/types/register.ts';
-import { turnOn } from '../../../../crdts/types/toggle.ts';
+/** The trash of a store's collection. src/core/schema/row-changes.ts has the edits, and says how a trash works. */
+import { hasCode } from '../../../../crdts/errors/error.ts';
 import type { WritingHost } from '../../../api/store/space/store-host.ts';
 import { purgeGroupsOf } from '../../../api/text/purge-groups.ts';
+import {
+  editsOfRestore,
+  editsOfTrash,
+  notInTrash,
+  purgeRow,
+  reservationOf,
+  rowExists,
+} from '../../../core/schema/row-changes.ts';
+import { isMarkedAt, isRestorableAt } from '../../../core/schema/row-records.ts';
+import { isTrashed } from '../../../core/schema/row-state.ts';
 import type { Write } from '../../../runtime/node/write.ts';
 import { type Live, LiveValue } from '../../live/live.ts';
 import { unrecorded } from '../../live/unrecorded.ts';
 import type { Definition } from '../schema/definition.ts';
 import { parentsOf } from '../relations/parents.ts';
 import type { Parts } from '../parts.ts';
-import { isPurged, isTrashed } from '../relations/relations.ts';
-import { eraseRow, hasDependents, movesOutOf } from './row-delete.ts';
+import { eraserOf, movesOutOf } from './row-delete.ts';
 import type { AnyRow, TrashedRow } from '../reading/rows.ts';
 import { compareRaw, invalidOption } from '../queries/sorting.ts';
 import type { Table } from '../reading/table.ts';
+import { dependentsOf } from '../relations/relations.ts';
 
 export function checkHasTrash({ name, trash }: Definition): void {
   if (trash === undefined) throw invalidOption(`${name} has no trash. Define it with the option trash.`);
 }
 
-export const notInTrash = ({ name }: Definition, id: string): HearsayError =>
-  new HearsayError('NotFound', `The trash of ${name} has no row ${id}. It may have been purged.`, { id });
-
-/** True if the row is stored with the mark. */
-export const isInOwnTrash = (table: Table, id: string): boolean =>
-  table.canHave(id) && isTrashed(parentsOf(table.hub).records, table.definition, id) && table.exists(id);
-
-/**
- * For a row in the trash: true if members have *closed* it, because its retention is over. It then counts as purged,
- * although nothing is erased yet (crdts/rows/closed-mark.ts).
- */
-const isClosed = (table: Table, id: string): boolean =>
-  closuresIn(parentsOf(table.hub).records.entries(table.pathOf(id) + TRASHED_SUFFIX)).length > 0;
+const isMarked = (table: Table, id: string): boolean =>
+  table.canHave(id) && isMarkedAt(parentsOf(table.hub).records, `${table.definition.name}/${id}`);
 
 /** Throws `RowExists` if an insert would meet a row in the trash, or adopt the children of a purged one. */
-export function checkIdIsFree(table: Table, id: string): void {
-  const { definition, hub } = table;
-  const refuse = (text: string): never => {
-    throw new HearsayError('RowExists', `The row ${id} of ${definition.name} ${text}`, { id });
-  };
-  const isMarked = isInOwnTrash(table, id);
-  if (isMarked && !isClosed(table, id)) refuse('is in the trash. Use restore() or purge().');
-  if (isMarked || isPurged(parentsOf(hub).records, definition, id))
-    refuse('is still being purged. Try again after the next sync.');
+export function checkIdIsFree({ definition: { name, trash }, hub }: Table, id: string): void {
+  const reservation = reservationOf(parentsOf(hub).records, `${name}/${id}`, trash !== undefined);
+  if (reservation !== undefined) throw rowExists(name, id, reservation);
 }
 
 export function trashRow(host: WritingHost, parts: Parts, id: string): Write {
-  const { table } = parts;
-  if (!table.exists(id) || isInOwnTrash(table, id)) return host.write([]);
-  const mark = setRegister(table.pathOf(id) + TRASHED_SUFFIX, Date.now(), 0);
-  const dependsOn = movesOutOf(parts, id);
-  return host.write([dependsOn.length === 0 ? mark : { ...mark, dependsOn }]);
+  const { definition, hub } = parts.table;
+  const edits = editsOfTrash(parentsOf(hub).records, `${definition.name}/${id}`);
+  const dependsOn = edits.length === 0 ? [] : movesOutOf(parts, id);
+  return host.write(dependsOn.length === 0 ? edits : edits.map((edit) => ({ ...edit, dependsOn })));
 }
 
 /** Throws `InvalidOption`, `NotFound`. */
 export function restoreRow(host: WritingHost, { table, titles }: Parts, id: string): Write {
-  checkHasTrash(table.definition);
-  if (!table.canHave(id) || !table.exists(id)) throw notInTrash(table.definition, id);
-  if (!isInOwnTrash(table, id)) return host.write([]);
-  if (isClosed(table, id)) throw notInTrash(table.definition, id);
-  titles.keep(id);
-  const map = table.pathOf(id);
-  return host.write([setRegister(map + TRASHED_SUFFIX, false, 0), turnOn(map + EDITED_SUFFIX, 0)]);
+  const { definition, hub } = table;
+  checkHasTrash(definition);
+  if (!table.canHave(id)) throw notInTrash(definition.name, id);
+  const edits = editsOfRestore(parentsOf(hub).records, definition.name, id);
+  if (edits.length > 0) titles.keep(id);
+  return host.write(edits);
 }
 
 /** Throws `InvalidOption`. */
-export function purgeRow(host: WritingHost, parts: Parts, id: string): Write {
+export function purgeOne(host: WritingHost, parts: Parts, id: string): Write {
   checkMayPurge(parts.table, 'purge');
-  return isInOwnTrash(parts.table, id) ? purgeInOneBatch(host, parts, [id]) : host.write([]);
+  return isMarked(parts.table, id) ? purgeInOneBatch(host, parts, [id]) : host.write([]);
 }
 
 /** Returns the batches. Throws `InvalidOption`. */
-export function purgeRows(host: WritingHost, parts: Parts, ids: readonly string[]): Write[] {
+export function purgeMany(host: WritingHost, parts: Parts, ids: readonly string[]): Write[] {
   const { table } = parts;
   checkMayPurge(table, 'purgeMany');
   const purge = (group: readonly string[]): Write[] => {
@@ -100,7 +72,7 @@ export function purgeRows(host: WritingHost, parts: Parts, ids: readonly string[
       return group.flatMap((id) => purge([id]));
     }
   };
-  const trashed = checkedIds(ids).filter((id) => isInOwnTrash(table, id));
+  const trashed = checkedIds(ids).filter((id) => isMarked(table, id));
   return table.hub.wakingOnce(() => purgeGroupsOf(trashed).flatMap(purge));
 }
 
@@ -119,14 +91,12 @@ function checkMayPurge({ definition, hub }: Table, call: string): void {
 
 function purgeInOneBatch(host: WritingHost, parts: Parts, ids: readonly string[]): Write {
   const { table } = parts;
-  const rows = ids.map((id) => ({ id, dependsOn: movesOutOf(parts, id) }));
-  const erase = (): void => {
-    for (const { id, dependsOn } of rows) {
-      eraseRow(host, table, id, dependsOn);
-      if (hasDependents(table.definition)) void host.write([turnOn(table.pathOf(id) + PURGED_SUFFIX, 0)]);
-    }
+  const { definition, hub } = table;
+  const eraser = eraserOf(host, hub, new Map(ids.map((id) => [table.pathOf(id), movesOutOf(parts, id)])));
+  const purge = (): void => {
+    for (const id of ids) purgeRow(eraser, `${definition.name}/${id}`, dependentsOf(definition));
   };
-  return unrecorded(table.hub.source, () => host.batch(erase), true);
+  return unrecorded(hub.source, () => host.batch(purge), true);
 }
 
 export const newestFirst = (a: TrashedRow<AnyRow>, b: TrashedRow<AnyRow>): number =>
@@ -134,14 +104,19 @@ export const newestFirst = (a: TrashedRow<AnyRow>, b: TrashedRow<AnyRow>): numbe
 
 /** Throws `InvalidOption`. */
 export function liveTrash({ table, indexes }: Parts): Live<readonly TrashedRow<AnyRow>[]> {
-  checkHasTrash(table.definition);
+  const { definition, hub } = table;
+  checkHasTrash(definition);
+  const { records } = parentsOf(hub);
+  // `isTrashed` comes first, because it does not throw for a corrupt mark.
+  const isListed = (id: string): boolean =>
+    isTrashed(records, definition, id) && isRestorableAt(records, `${definition.name}/${id}`);
   const cursor = table.cursor();
   const known = new Map<string, TrashedRow<AnyRow>>();
   let list: readonly TrashedRow<AnyRow>[] = Object.freeze([]);
   const apply = (ids: ReadonlySet<string> | null): void => {
     let isChanged = false;
     for (const id of ids ?? [...known.keys(), ...indexes.trashedIds()]) {
-      const trashed = isInOwnTrash(table, id) && !isClosed(table, id) ? table.lend(id)?.trashed : undefined;
+      const trashed = isListed(id) ? table.lend(id)?.trashed : undefined;
       isChanged ||= trashed !== known.get(id);
       if (trashed === undefined) known.delete(id);
       else known.set(id, trashed);

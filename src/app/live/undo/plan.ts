@@ -282,7 +282,7 @@ export class Plan {
       (foreign.length > 0 || readsTheSame(path, before, entries, this.#nowMs));
     if (isThere) return { value, edits: [] };
     // A row leaves the trash as it does by `restore`, with a new false. The undo is then listed as unsaved if a concurrent
-    // purge has erased the row (../../collections/writing/trash.ts).
+    // purge has erased the row (src/core/schema/row-changes.ts).
     if (isOutOfTrash(path, value)) return { value, edits: [setRegister(path, false, 0)] };
     return this.#outcomeOfWriting(path, value, foreign.length > 0 ? foreign : before);
   }

@@ -1,5 +1,5 @@
 /**
- * What a member stores about the rows in a trash (src/app/collections/writing/trash.ts). The notes are not replicated, unlike the
+ * What a member stores about the rows in a trash (src/core/schema/row-changes.ts). The notes are not replicated, unlike the
  * clocks of purges (purge-clocks.ts).
  *
  *     h T <path of the row's map> → when this member last got a mark for the row

@@ -5,7 +5,7 @@ import { WebSocket } from 'ws';
 import * as Y from 'yjs';
 import { keyPrefix, typed } from '../../../../crdts/encoding/path.ts';
 import { ID_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
-import { writeCascade } from '../../../../src/api/http/data/rows/cascade.ts';
+import { eraserOf } from '../../../../src/api/http/data/rows/cascade.ts';
 import { refusalsOf } from '../../../../src/api/store/space/refusals.ts';
 import { refusedActions } from '../../../../src/app/accounts/index.ts';
 import { collection, defineCollection, defineRules, defineSchema, ref } from '../../../../src/app/collections/index.ts';
@@ -18,6 +18,7 @@ import { hostOf } from '../../../../crdts/handles/host-owner.ts';
 import { open as openPage } from '../../../../src/browser/open.ts';
 import { NODES } from '../../../../src/core/cluster/node-record.ts';
 import { Catalog } from '../../../../src/core/schema/catalog.ts';
+import { eraseCascade } from '../../../../src/core/schema/row-changes.ts';
 import { generateKey, issueToken, type OpenOptions, type Store } from '../../../../src/index.ts';
 import { openLeaf, openProxied } from '../../../support/features/files.ts';
 import { fakeLocalStorage } from '../../../support/browser/local-storage.ts';
@@ -162,7 +163,7 @@ test.each(['in the app', 'over HTTP'])(
     else {
       const catalog = new Catalog([{ description: outlineOf(tasks) }]);
       const deleted = new Map([['tasks/a', { collection: catalog.collection('tasks')!, id: 'a' }]]);
-      await member.batch(() => writeCascade(hostOf(member), { deleted, cleared: () => [] }));
+      await member.batch(() => eraseCascade(eraserOf(hostOf(member)), deleted, []));
     }
     expect([bob.has(BODY), member.has(BODY)]).toEqual([true, true]);
   },

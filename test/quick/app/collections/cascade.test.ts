@@ -1,24 +1,33 @@
 /**
- * A delete reaches the same rows in a store, in the HTTP client and in the HTTP routes, and so does the purge of a trash.
+ * The callers of the row model agree: a store, the HTTP client, the HTTP routes, write rules and the purge of a trash. They
+ * show the same rows, accept the same writes, and a delete reaches the same rows.
  *
  * Each case has a random schema and random stored rows. These include trees, cycles, diamonds, orphans, invalid rows and
- * rows in a trash. One node gets a copy of the case for each way to delete. The oracle shares no code with the library.
+ * rows in a trash. One node gets a copy of the case for each way to write. The oracles share no code with the library.
  */
 import fc from 'fast-check';
 import { beforeEach, expect, test, vi } from 'vitest';
 import { z } from 'zod';
 import { PATH_BYTES_MAX } from '../../../../crdts/encoding/path.ts';
+import { hostOf } from '../../../../crdts/handles/host-owner.ts';
 import { Client } from '../../../../src/api/client/index.ts';
 import {
   collection,
+  type Collection,
   defineCollection,
   type Definition,
+  type Fields,
+  type Problem,
   pushSchema,
+  readRows,
   ref,
+  type RemoteCollection,
   storedAs,
+  unique,
 } from '../../../../src/app/collections/index.ts';
-import type { Store } from '../../../../src/index.ts';
-import { runs } from '../../../support/effort.ts';
+import { readerOf } from '../../../../src/core/replica/rules/validation/reader.ts';
+import type { HearsayError, Store } from '../../../../src/index.ts';
+import { isDefaultSeed, runs } from '../../../support/effort.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { indexed } from '../../../support/features/indexes.ts';
 import { afterEachTidy, openStore, tidy } from '../../../support/stores.ts';
@@ -163,6 +172,16 @@ async function storedUnder(store: Store, prefix: string): Promise<string[]> {
   return lines.sort();
 }
 
+async function storeRows(store: Store, given: Case, copy: string): Promise<void> {
+  await store.batch(() => {
+    for (const [key, field, value] of given.rows.flatMap((row) => recordsOf(given, row))) {
+      const register =
+        field === undefined ? store.register(`${copy}-${key}`) : store.map(`${copy}-${key}`).field(field).register();
+      void register.set(value);
+    }
+  });
+}
+
 async function check(given: Case): Promise<void> {
   const node = await openNode();
   const { store, client } = node;
@@ -176,14 +195,7 @@ async function check(given: Case): Promise<void> {
     client,
     copies.flatMap(({ definitions }) => definitions),
   );
-  await store.batch(() => {
-    for (const { name } of copies)
-      for (const [key, field, value] of given.rows.flatMap((row) => recordsOf(given, row))) {
-        const register =
-          field === undefined ? store.register(`${name}-${key}`) : store.map(`${name}-${key}`).field(field).register();
-        void register.set(value);
-      }
-  });
+  for (const { name } of copies) await storeRows(store, given, name);
   const expected = rowsAfterDelete(given)
     .flatMap((row) => recordsOf(given, row).map((record) => JSON.stringify(record)))
     .sort();
@@ -209,4 +221,156 @@ test.each(Object.keys(WAYS))('%s: a delete skips the documents and files whose k
   await collection(node.store, notes).insert({ id });
   await WAYS[way]!(node, notes, id);
   expect(await storedUnder(node.store, 'notes/')).toEqual([]);
+});
+
+// ---------------------------------------------------------------- reads
+
+/** The oracle for reads. It spreads each kind of absence down the cascading references until nothing changes. */
+function readsOf({ tables, rows, root }: Case, table: number): { shown: object[]; orphanCount: number } {
+  const rowOf = (table: number, id: string): Row | undefined =>
+    rows.find((row) => row.table === table && row.id === id);
+  const isTrashed = (row: Row): boolean =>
+    row.state === 'trashed' && tables[row.table]!.hasTrash && row.table !== root.table;
+  const linksOf = (row: Row) =>
+    tables[row.table]!.references.flatMap(({ parent, onDelete }, at) => {
+      const id = row.parentIds[at];
+      return id === undefined ? [] : { at, id, isCascading: onDelete === 'cascade', parent: rowOf(parent, id) };
+    });
+  const parentsOf = (row: Row): (Row | undefined)[] =>
+    linksOf(row).flatMap(({ isCascading, parent }) => (isCascading ? [parent] : []));
+  // Undefined stands for every row that is not stored.
+  const lost = new Set<Row | undefined>([undefined]);
+  const missing = new Set<Row | undefined>([undefined, ...rows.filter(isTrashed)]);
+  for (const set of [lost, missing])
+    for (const each of set) for (const row of rows) if (parentsOf(row).includes(each)) set.add(row);
+  const isHidden = (row: Row): boolean =>
+    isTrashed(row) || parentsOf(row).some((parent) => missing.has(parent) && !lost.has(parent));
+  const own = rows.filter((row) => row.table === table);
+  const shown = own
+    .filter((row) => !missing.has(row) && row.state !== 'invalid')
+    .map((row) => {
+      const kept = linksOf(row).filter(({ parent }) => !missing.has(parent));
+      return { id: row.id, title: 'Tea', ...Object.fromEntries(kept.map(({ at, id }) => [`parent${at}`, id])) };
+    });
+  return { shown, orphanCount: own.filter((row) => missing.has(row) && !isHidden(row)).length };
+}
+
+const orphanCountIn = (problems: readonly Problem[]): number =>
+  problems.filter(({ issues }) => issues.some(({ field }) => field.startsWith('parent'))).length;
+
+async function checkReads(given: Case): Promise<void> {
+  const { store, client } = await openNode();
+  const definitions = define(given, 'read', false);
+  await pushSchema(client, definitions);
+  await storeRows(store, given, 'read');
+  const reader = readerOf(hostOf(store), () => [], Date.now(), {
+    indexes: undefined,
+    readCount: 0,
+    awaitsIndex: false,
+  });
+  for (const [table, rows] of definitions.entries()) {
+    const expected = readsOf(given, table);
+    const [local, remote] = [collection(store, rows), collection(client, rows)];
+    expect({ shown: local.query().get(), orphanCount: orphanCountIn(local.problems.get()) }).toEqual(expected);
+    expect({ shown: await remote.query(), orphanCount: orphanCountIn(await remote.problems()) }).toEqual(expected);
+    expect(readRows(reader, rows).all()).toEqual(expected.shown);
+    const response = await fetch(`http://127.0.0.1:${store.port}/v1/export?collection=${rows.name}`);
+    const [, ...lines] = (await response.text()).trim().split('\n');
+    const [end, ...shown] = lines.map((line) => JSON.parse(line) as { orphans: number }).reverse();
+    expect({ shown: shown.reverse(), orphanCount: end!.orphans }).toEqual(expected);
+  }
+}
+
+test('the library, the client, rules and an export show the same rows and orphans', async () => {
+  await fc.assert(fc.asyncProperty(cases, checkReads).afterEach(tidy), { numRuns: runs(20) });
+});
+
+// ---------------------------------------------------------------- writes
+
+interface Step {
+  readonly op: 'insert' | 'update' | 'delete' | 'restore';
+  readonly name: 'projects' | 'tasks';
+  readonly id: string;
+  readonly values: Readonly<Record<string, string | undefined>>;
+}
+
+const ids = fc.constantFrom(...IDS);
+const stepIn = (name: Step['name'], fields: Record<string, fc.Arbitrary<string>>): fc.Arbitrary<Step> =>
+  fc.record({
+    op: fc.constantFrom('insert', 'insert', 'update', 'update', 'delete', 'restore'),
+    name: fc.constant(name),
+    id: ids,
+    values: fc.record(fields, { requiredKeys: [] }),
+  });
+const steps = fc.array(
+  fc.oneof(stepIn('projects', { slug: ids }), stepIn('tasks', { project: ids, above: ids, pin: ids })),
+  { minLength: 30, maxLength: 30 },
+);
+
+/** Without these rows, most writes would be refused for a missing parent. */
+const FIRST_STEPS = (['projects', 'tasks'] as const).flatMap((name) =>
+  ['a', 'b'].map((id): Step => ({ op: 'insert', name, id, values: {} })),
+);
+
+function boardOf(copy: string, hasTaskTrash: boolean): Record<Step['name'], Definition> {
+  const projects = defineCollection(`${copy}-projects`, { slug: unique(z.string().optional()) }, { trash: TRASH });
+  const fields = {
+    project: ref(projects, { onDelete: 'cascade', isOptional: true }),
+    above: ref('self', { onDelete: 'cascade', isOptional: true }),
+    pin: ref(projects, { onDelete: 'clear', isOptional: true }),
+  };
+  const tasks = defineCollection(`${copy}-tasks`, fields, { trash: hasTaskTrash && TRASH });
+  return { projects, tasks } as Record<Step['name'], Definition>;
+}
+
+type Writer = (node: { store: Store; client: Client }, rows: Definition, step: Step) => unknown;
+
+const apply = (rows: Collection<Fields> | RemoteCollection<Fields>, { op, id, values }: Step): unknown =>
+  op === 'insert' ? rows.insert({ id, ...values }) : op === 'update' ? rows.update(id, values) : rows[op](id);
+
+const WRITERS: Readonly<Record<string, Writer>> = {
+  library: ({ store }, rows, step) => apply(collection(store, rows), step),
+  client: ({ client }, rows, step) => apply(collection(client, rows), step),
+  routes({ client }, rows, { op, id, values }) {
+    const edits = Object.entries(values).map(([field, value]) => ({ field, type: 'register', op: 'set', value }));
+    const details = { insert: { edits }, update: { edits }, delete: { cascade: true }, restore: {} }[op];
+    const operations = [{ key: `${rows.name}/${id}`, type: 'row', op, ...details }];
+    return client.request('POST', '/v1/batch', { body: { operations } });
+  },
+};
+
+/** Leaves out `~edited`, which the routes also write for an unchanged value, and the time of a delete. */
+async function stateUnder(store: Store, prefix: string): Promise<string[]> {
+  const lines = await storedUnder(store, prefix);
+  return lines.filter((line) => !line.includes('~edited')).map((line) => line.replace(/\d{10,}/, 'time'));
+}
+
+test('the library, the client and the routes accept the same writes, and store the same records', async () => {
+  const outcomes = new Set<string>();
+  async function checkWrites(given: readonly Step[], hasTaskTrash: boolean): Promise<void> {
+    const node = await openNode();
+    const copies = Object.entries(WRITERS).map(([way, write]) => ({ way, write, board: boardOf(way, hasTaskTrash) }));
+    await pushSchema(
+      node.client,
+      copies.flatMap(({ board }) => Object.values(board)),
+    );
+    for (const step of [...FIRST_STEPS, ...given]) {
+      const results = [];
+      for (const { way, write, board } of copies) {
+        const outcome = await (async () => await write(node, board[step.name], step))().then(
+          () => 'done',
+          ({ code, facts }: HearsayError) => `${code} ${JSON.stringify(facts['issues'] ?? '')}`,
+        );
+        results.push({ outcome, state: await stateUnder(node.store, `${way}-`) });
+      }
+      const [library, client, routes] = results;
+      expect(client).toEqual(library);
+      // The routes have their own texts, and take the repeat of a stored value where a collection has no edit or refuses.
+      expect(routes!.state).toEqual(library!.state);
+      outcomes.add(library!.outcome);
+    }
+  }
+  await fc.assert(fc.asyncProperty(steps, fc.boolean(), checkWrites).afterEach(tidy), { numRuns: runs(6) });
+  const faults = ['RowExists', 'NotFound', 'no row with the id', 'below itself', 'another row', 'a row in the trash'];
+  for (const fault of isDefaultSeed ? faults : []) expect([...outcomes].join()).toContain(fault);
 });

@@ -9,7 +9,7 @@ import { hasCode, HearsayError } from '../../../../../crdts/errors/error.ts';
 import type { Host } from '../../../../../crdts/handles/host.ts';
 import { ID, isId } from '../../../../../crdts/rows/row-layout.ts';
 import type { Value } from '../../../../../crdts/encoding/value.ts';
-import type { Catalog, DescribedCollection } from '../../../../core/schema/catalog.ts';
+import type { DescribedCollection } from '../../../../core/schema/catalog.ts';
 import type { DescribedField } from '../../../../core/schema/described-field.ts';
 import { lackingFields } from '../../../../core/schema/row-input.ts';
 import {
@@ -51,7 +51,6 @@ export async function exportRows(call: Call, name: string): Promise<Answer> {
 class RowExport {
   readonly #call: Call;
   readonly #host: Host<unknown>;
-  readonly #catalog: Catalog;
   readonly #collection: DescribedCollection;
   readonly #withStoredForm: Set<DescribedField>;
   /** Each is a position, a zero and an id, so they sort as the app's rows do. */
@@ -61,8 +60,7 @@ class RowExport {
   constructor(call: Call, name: string) {
     this.#call = call;
     this.#host = hostOf(call.store);
-    this.#catalog = catalogOf(call);
-    this.#collection = collectionNamed(this.#catalog, name);
+    this.#collection = collectionNamed(catalogOf(call), name);
     this.#withStoredForm = new Set(this.#collection.fields.filter((field) => !canShow(field)));
   }
 
@@ -140,7 +138,7 @@ class RowExport {
   }
 
   #relations(): RowRelations {
-    return new RowRelations(this.#host, this.#catalog, (key) => mayRead(this.#call.caller, key));
+    return new RowRelations(this.#host, (key) => mayRead(this.#call.caller, key));
   }
 
   #readOrCount(id: string, relations: RowRelations): JsonRow | undefined {
@@ -170,10 +168,10 @@ class RowExport {
     if (lackingFields(collection, (field) => row.value(field)).length > 0) return 'hidden';
     const values: Record<string, Value | undefined> = { [ID]: id };
     for (const field of collection.fields) {
-      const { name, reference } = field.description;
+      const { name } = field.description;
       const stored = row.value(field);
       const shown = canShow(field) ? shownValue(field, stored) : undefined;
-      const isCleared = reference !== undefined && isId(shown) && relations.isParentMissing(collection, field, shown);
+      const isCleared = isId(shown) && relations.isParentMissing(collection, field, shown);
       if (hasInvalidValue(field, stored)) this.#countInvalid(id, name);
       if (!isCleared) values[name] = shown;
       if (this.#withStoredForm.has(field)) values[name + STORED_SUFFIX] = validValue(row, field);

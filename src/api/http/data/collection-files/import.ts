@@ -13,7 +13,7 @@ import { isPosition } from '../../../../../crdts/lists/positions.ts';
 import { ID, isId } from '../../../../../crdts/rows/row-layout.ts';
 import type { Value } from '../../../../../crdts/encoding/value.ts';
 import type { ExportedItem } from '../../../../core/replica/data/exported-item.ts';
-import type { Catalog, DescribedCollection } from '../../../../core/schema/catalog.ts';
+import type { DescribedCollection } from '../../../../core/schema/catalog.ts';
 import type { DescribedField } from '../../../../core/schema/described-field.ts';
 import { invalidRow, type RowIssue } from '../../../../core/schema/row-input.ts';
 import { type ImportAnswer, type ImportCounts, noCounts, type RowReport } from '../../../text/collection-file.ts';
@@ -41,7 +41,6 @@ interface SentRow {
 
 interface Request {
   readonly call: Call;
-  readonly catalog: Catalog;
   readonly collection: DescribedCollection;
   readonly rows: readonly GivenRow[];
 }
@@ -50,9 +49,8 @@ export async function importRows(call: Call): Promise<Answer> {
   const { body, caller } = call;
   const name = body['collection'] as string;
   checkKey(caller, `${name}/`, true, true);
-  const catalog = catalogOf(call);
-  const collection = collectionNamed(catalog, name);
-  const request = { call, catalog, collection, rows: givenRows(collection, body['rows'] as readonly SentRow[]) };
+  const collection = collectionNamed(catalogOf(call), name);
+  const request = { call, collection, rows: givenRows(collection, body['rows'] as readonly SentRow[]) };
   if (body['isDryRun'] === true) return { json: await checkRows(request) };
   const stocks = stocksIn(request);
   const write = (skipped: ReadonlySet<ExportedItem>): Promise<ImportAnswer> => {
@@ -95,10 +93,10 @@ function stocksIn({ collection, rows }: Request): Map<ExportedItem, () => void> 
   return stocks;
 }
 
-function plansOf({ call: { store, body }, catalog, collection, rows }: Request): RowPlan[] {
+function plansOf({ call: { store, body }, collection, rows }: Request): RowPlan[] {
   const host = batchingHostOf(store);
   const plans = rows.map((row) => new RowPlan(host, collection, row, (body['empty'] ?? 'keep') as EmptyCells));
-  const relations = new RowRelations(host, catalog);
+  const relations = new RowRelations(host);
   // `otherIds` are the parents that other requests bring. They count as present and as having no parents themselves,
   // because the request that brings one checks its references.
   const references = collection.fields.filter(({ description }) => description.reference?.onDelete === 'cascade');

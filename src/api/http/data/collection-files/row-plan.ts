@@ -37,8 +37,8 @@ import {
   varyingDefaults,
 } from '../../../../core/schema/row-input.ts';
 import { STORED_SUFFIX } from '../../../text/collection-file.ts';
+import { takenIdIssue } from '../rows/check.ts';
 import type { ProposedRow } from '../rows/relations.ts';
-import { takenIdIssue } from '../rows/trash.ts';
 import { hasTwoForms } from './columns.ts';
 import { elementsByText, inputShowing, isSameValue, shownValue } from './shown-values.ts';
 import { StoredRow } from './stored-row.ts';

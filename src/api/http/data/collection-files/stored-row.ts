@@ -7,9 +7,9 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { readStored } from '../../../../../crdts/errors/corruption.ts';
 import { type Host, isPresent, readRecord } from '../../../../../crdts/handles/host.ts';
-import { endOfPrefix, keyPrefix, parsePath, type Path, typed } from '../../../../../crdts/encoding/path.ts';
+import { endOfPrefix, parsePath, type Path } from '../../../../../crdts/encoding/path.ts';
 import { isPosition } from '../../../../../crdts/lists/positions.ts';
-import { ID_SUFFIX, isId, ORDER, REMAINS_SUFFIXES, suffixOf } from '../../../../../crdts/rows/row-layout.ts';
+import { isId, ORDER, REMAINS_SUFFIXES, suffixOf } from '../../../../../crdts/rows/row-layout.ts';
 import { Ledger } from '../../../../../crdts/stocks/stock-ledger.ts';
 import { counterValue } from '../../../../../crdts/types/counter.ts';
 import { registerValue } from '../../../../../crdts/types/register.ts';
@@ -17,6 +17,7 @@ import type { Value } from '../../../../../crdts/encoding/value.ts';
 import { plainNumber } from '../../../../core/inspect/reading.ts';
 import type { DescribedCollection } from '../../../../core/schema/catalog.ts';
 import type { DescribedField } from '../../../../core/schema/described-field.ts';
+import { existsIn, mapAt } from '../../../../core/schema/row-records.ts';
 import type { ApiStore } from '../../../types/api-store.ts';
 
 /** Use it within one synchronous step. Everything throws `RecordDamaged`. */
@@ -29,8 +30,8 @@ export class StoredRow {
   /** Throws `PathTooLong`. */
   constructor(host: Host<unknown>, { name }: DescribedCollection, id: string) {
     this.#host = host;
-    this.map = typed(keyPrefix(`${name}/${id}`), 'map');
-    if (this.#has(this.map + ID_SUFFIX)) this.state = 'present';
+    this.map = mapAt(`${name}/${id}`);
+    if (existsIn(host, this.map)) this.state = 'present';
     else this.state = REMAINS_SUFFIXES.some((suffix) => this.#has(this.map + suffix)) ? 'leftovers' : 'without id';
   }
 

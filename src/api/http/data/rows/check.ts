@@ -11,8 +11,9 @@ import { HearsayError } from '../../../../../crdts/errors/error.ts';
 import { ID, TRASHED } from '../../../../../crdts/rows/row-layout.ts';
 import type { Value } from '../../../../../crdts/encoding/value.ts';
 import type { DescribedCollection } from '../../../../core/schema/catalog.ts';
+import { reservationOf } from '../../../../core/schema/row-changes.ts';
 import { invalidRow, lackingFields, REQUIRED, type RowIssue } from '../../../../core/schema/row-input.ts';
-import { type RecordSource, registerAt } from './lookups.ts';
+import { type RecordSource, registerAt } from '../../../../core/schema/row-records.ts';
 import type { ProposedRow, RowRelations } from './relations.ts';
 
 /** For one response. */
@@ -76,6 +77,17 @@ export class CheckedRow implements ProposedRow {
     for (const { description } of this.collection.fields) this.registers.set(description.storedName, undefined);
     this.registers.set(ID, this.id);
   }
+}
+
+const RESERVED = {
+  trash: 'the row is in the trash. Restore or purge it first',
+  purge: 'the row was in the trash, and is still being purged. Try again later',
+};
+
+/** Returns why a whole row cannot be written under the key. */
+export function takenIdIssue(source: RecordSource, key: string, hasTrash: boolean): RowIssue | undefined {
+  const reservation = reservationOf(source, key, hasTrash);
+  return reservation && { field: ID, message: RESERVED[reservation] };
 }
 
 /** Returns the warnings. Without `relations`, it checks only the given values. Throws `InvalidRow`, `indexNotReady`. */

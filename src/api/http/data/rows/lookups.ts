@@ -13,23 +13,14 @@
  */
 import { hasPrefix } from '../../../../../crdts/encoding/bytes.ts';
 import { hasCode } from '../../../../../crdts/errors/error.ts';
-import { type Host, readRecord } from '../../../../../crdts/handles/host.ts';
-import {
-  endOfPrefix,
-  keyPrefix,
-  keyPrefixOf,
-  keysPrefix,
-  nameAt,
-  type Path,
-  typed,
-} from '../../../../../crdts/encoding/path.ts';
-import { liveEntries } from '../../../../../crdts/records/record.ts';
-import { ID, ID_SUFFIX, isId, PURGED_SUFFIX, suffixOf } from '../../../../../crdts/rows/row-layout.ts';
-import { registerValue } from '../../../../../crdts/types/register.ts';
+import { endOfPrefix, keyPrefixOf, keysPrefix, nameAt, type Path } from '../../../../../crdts/encoding/path.ts';
+import { ID_SUFFIX, isId, suffixOf } from '../../../../../crdts/rows/row-layout.ts';
 import type { Value } from '../../../../../crdts/encoding/value.ts';
 import type { Replica } from '../../../../core/replica/replica.ts';
 import type { DescribedCollection } from '../../../../core/schema/catalog.ts';
 import type { DescribedField } from '../../../../core/schema/described-field.ts';
+import { isFilled } from '../../../../core/schema/row-checks.ts';
+import { type RecordSource, registerAt } from '../../../../core/schema/row-records.ts';
 import { canonicalText } from '../list-matching.ts';
 
 /** For all lookups of the process together. An entry takes about 100 bytes. */
@@ -41,7 +32,6 @@ const SLICE_RECORDS = 5_000;
 const CHANGED_MAX = 50_000;
 const IDLE_MS = 5 * 60_000;
 
-export type RecordSource = Pick<Host<unknown>, 'entries' | 'nowMs'>;
 export type LookupSpace = Pick<Replica, 'engine' | 'changeListeners'>;
 
 /** Reads the space without the batch that is being composed. */
@@ -49,32 +39,6 @@ export const appliedIn = ({ engine }: LookupSpace): RecordSource => ({
   entries: (path) => engine.read(path).entries,
   nowMs: Date.now,
 });
-
-/** Throws `PathTooLong`. */
-export const mapOf = (key: string): Path => typed(keyPrefix(key), 'map');
-
-/** A key that is too long has no value. Throws `RecordDamaged`. */
-export function registerAt(source: RecordSource, key: string, storedName: string): Value | undefined {
-  try {
-    return readRecord(source, mapOf(key) + suffixOf(storedName, 'register'), registerValue);
-  } catch (error) {
-    if (hasCode(error, ['PathTooLong'])) return undefined;
-    throw error;
-  }
-}
-
-/** Throws `RecordDamaged`. */
-export const exists = (source: RecordSource, key: string): boolean => registerAt(source, key, ID) !== undefined;
-
-/** True while members have yet to remove the children of a purged row. Throws `RecordDamaged`. */
-export function isPurgedAt(source: RecordSource, key: string): boolean {
-  try {
-    return readRecord(source, mapOf(key) + PURGED_SUFFIX, liveEntries).length > 0;
-  } catch (error) {
-    if (hasCode(error, ['PathTooLong'])) return false;
-    throw error;
-  }
-}
 
 /** Returns a text that is equal for rows that show equal values in these fields. Undefined if one of them is empty. */
 export function signatureOf(
@@ -86,7 +50,7 @@ export function signatureOf(
     const stored = read(field.description.storedName);
     const reading = field.toShown(stored);
     const { value } = reading.issue === undefined ? reading : field.toShown(undefined);
-    if (value === undefined || value === null || value === '') return undefined;
+    if (!isFilled(value)) return undefined;
     // A transform may return an instance of any class, so objects are compared as they are stored.
     parts.push(canonicalText(typeof value === 'object' ? (stored ?? null) : (value as Value)));
   }

@@ -30,10 +30,10 @@ import { type Json, toJson } from '../../json.ts';
 import type { Call } from '../../route.ts';
 import { kindAt } from '../assignment.ts';
 import { limitOf } from '../listing.ts';
-import { isClosed, isMarked } from './trash.ts';
 import { isSet } from '../values.ts';
 import { hostOf } from '../../../../../crdts/handles/host-owner.ts';
 import { coversKey } from '../../../../core/cluster/prefixes.ts';
+import { isRestorableAt } from '../../../../core/schema/row-records.ts';
 
 /** The map that takes a page past this size is its last. */
 const PAGE_BYTES = 2 ** 20;
@@ -160,8 +160,7 @@ export async function listRows(asking: Asking): Promise<{ items: Item[]; next: s
 
 function mayBeTrashed(store: Asking['store'], key: string): boolean {
   try {
-    const host = Place.hostOf(store.key(key));
-    return isMarked(host, key) && !isClosed(host, key);
+    return isRestorableAt(Place.hostOf(store.key(key)), key);
   } catch (error) {
     // The read of the row reports it.
     if (hasCode(error, ['RecordDamaged', 'PageDamaged'])) return true;

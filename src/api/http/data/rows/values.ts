@@ -29,8 +29,7 @@ import {
 import { hasKind, valueKindOf } from '../../../../core/schema/value-types.ts';
 import { type Fields, type FieldType, isReadable, kindAt, thingsAt, typeAt } from '../assignment.ts';
 import { canonicalText } from '../list-matching.ts';
-import type { CheckedRow } from './check.ts';
-import { takenIdIssue } from './trash.ts';
+import { type CheckedRow, takenIdIssue } from './check.ts';
 import type { RowWrite } from './writing.ts';
 import type { Described } from '../whole-map.ts';
 

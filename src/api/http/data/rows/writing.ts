@@ -13,24 +13,24 @@ import type { Edit } from '../../../../../crdts/records/records.ts';
 import {
   EDITED_SUFFIX,
   editOf,
+  editsOfInsert,
   type FieldEdit,
   ID,
   ID_SUFFIX,
   isId,
   isRecordEdit,
   isStockEdit,
-  marksRow,
   ORDER_SUFFIX,
-  PURGED_SUFFIX,
+  REMAINS_SUFFIXES,
   suffixOf,
-  TRASHED_SUFFIX,
 } from '../../../../../crdts/rows/row-layout.ts';
 import { stockRecordAt } from '../../../../../crdts/stocks/stock-path.ts';
 import { sealsOf } from '../../../../../crdts/stocks/stock-records.ts';
 import { setRegister } from '../../../../../crdts/types/register.ts';
-import { turnOn } from '../../../../../crdts/types/toggle.ts';
 import { Refusal } from '../../../../core/quorum/operations.ts';
 import { overLeftovers } from '../../../../core/replica/outcomes/lost-rows.ts';
+import { editsOfUpdate, reservationOf, rowExists } from '../../../../core/schema/row-changes.ts';
+import { existsIn } from '../../../../core/schema/row-records.ts';
 import type { Writes } from '../../../types/hosts.ts';
 import type { ApiPlaces } from '../../../types/api-store.ts';
 import { fromJson } from '../../json.ts';
@@ -38,7 +38,6 @@ import { invalidRequest } from '../../request.ts';
 import type { Body, Caller } from '../../route.ts';
 import { BOOLEAN, list, object, oneOf, type Schema, TEXT } from '../../schema.ts';
 import { checkKey } from '../../server/callers.ts';
-import { isMarked } from './trash.ts';
 import { hasStock } from '../stocks.ts';
 import { VALUE } from '../values.ts';
 import { batchingHostAt } from '../store-host.ts';
@@ -137,16 +136,15 @@ export function editsOf(places: ApiPlaces, host: Host<Writes>, request: RowWrite
   const has = (path: Path): boolean => readRecord(host, path, (entries, nowMs) => isPresent(path, entries, nowMs));
   const map = mapOf(id);
   const ofRecords = request.edits.filter(isRecordEdit);
-  const edits = ofRecords.map((edit) => editOf(map, edit));
-  const changed = new Set(request.edits.some(marksRow) ? [map] : []);
+  const moves: Edit[] = [];
   for (const { id: other, position, isDefault } of positions) {
-    if (other !== id && !has(mapOf(other) + ID_SUFFIX)) continue;
+    if (other !== id && !existsIn(host, mapOf(other))) continue;
     const edit = setRegister(mapOf(other) + ORDER_SUFFIX, position, 0);
-    edits.push(isDefault && isInsert ? { ...edit, origin: 'default' } : edit);
-    changed.add(mapOf(other));
+    moves.push(isDefault && isInsert ? { ...edit, origin: 'default' } : edit);
   }
   if (!isInsert) {
-    if (!has(map + ID_SUFFIX)) return [new Refusal(map + EDITED_SUFFIX, MISSING)];
+    const edits = [...ofRecords.map((edit) => editOf(map, edit)), ...moves];
+    if (!existsIn(host, map)) return [new Refusal(map + EDITED_SUFFIX, MISSING)];
     // A field that also has the edit's type is being migrated, and that type may still be written.
     const hidden = ofRecords.find(
       ({ field, type, op }) =>
@@ -155,21 +153,18 @@ export function editsOf(places: ApiPlaces, host: Host<Writes>, request: RowWrite
         hasStock(host, map + suffixOf(field, 'stock')),
     );
     if (hidden !== undefined) return [new Refusal(map + EDITED_SUFFIX, isStock(`${collection}/${id}`, hidden.field))];
-    return edits.concat(Array.from(changed, (each) => turnOn(each + EDITED_SUFFIX, 0)));
+    return editsOfUpdate(map, edits, request.edits.filter(isStockEdit));
   }
-  const inserted = [setRegister(map + ID_SUFFIX, id, 0), ...edits];
-  const hasId = has(map + ID_SUFFIX);
+  const inserted = [...editsOfInsert(map, id, ofRecords), ...moves];
+  const hasId = existsIn(host, map);
   // Most ids are new, and one scan tells that.
   const [firstRecord] = host.scan(map, endOfPrefix(map));
   if (!hasId && firstRecord === undefined) return inserted;
-  const refuse = (text: string): Edit[] => [new Refusal(map + ID_SUFFIX, new HearsayError('RowExists', text, { id }))];
-  if (request.hasTrash !== false && isMarked(host, `${collection}/${id}`))
-    return refuse(`The row ${id} of ${collection} is in the trash. Use restore() or purge().`);
-  if (!hasId && has(map + PURGED_SUFFIX))
-    return refuse(`The row ${id} of ${collection} is still being purged. Try again later.`);
+  const reservation = reservationOf(host, `${collection}/${id}`, request.hasTrash !== false);
   // A map without an id is kept too, unless it has only what a write to a deleted row leaves behind.
-  if (hasId || (!has(map + EDITED_SUFFIX) && !has(map + TRASHED_SUFFIX) && hasDataBesideStocks(host, map)))
-    return refuse(`${collection} already has a row ${id}. Use update().`);
+  const isOtherMap = (): boolean => !REMAINS_SUFFIXES.some((each) => has(map + each)) && hasDataBesideStocks(host, map);
+  if (reservation !== undefined || hasId || isOtherMap())
+    return [new Refusal(map + ID_SUFFIX, rowExists(collection, id, reservation))];
   return overLeftovers(host, map, inserted);
 }
 
