@@ -158,7 +158,7 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     },
     seed: 5,
     replay: [1, 2, 3, 4, 5, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20],
-    patches: [['api/store/device/device-spaces', 'managed.mustSync = true', 'null']],
+    patches: [['api/store/device/device-spaces', 'managed.suspect()', 'null']],
   },
   {
     law: 'Law7',

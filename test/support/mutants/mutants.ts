@@ -37,6 +37,12 @@ const PARTIAL_TOKENS: readonly Patch[] = [
   patch('src/testing/core/clients.ts', 'awaitClock(token, true,', 'awaitClock(token, false,'),
 ];
 
+/**
+ * Makes the leaves overlook that a member lacks writes of another member, as those of 0.6.0 do. Otherwise they say `keeping` and
+ * await authors, which is a second guard for some rules.
+ */
+const NOTHING_KEPT = patch('src/core/sync/author-wait.ts', 'peer.behind.minus(this.#givenUp.dots)', 'new Clock()');
+
 export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'tombstone-join',
@@ -942,7 +948,10 @@ export const MUTANTS: readonly Mutant[] = [
     without: 'a member does not confirm the writes of a leaf that has met a node unknown to it',
     failure: 'DeliveredWithheld',
     profile: 'rights',
-    patches: [patch('src/core/replica/leaves/confirmations.ts', 'identity.nodeOf(actor) === null', 'false')],
+    patches: [
+      patch('src/core/replica/leaves/confirmations.ts', 'identity.nodeOf(actor) === null', 'false'),
+      NOTHING_KEPT,
+    ],
   },
   {
     rule: 'confirm-fence',
@@ -1247,6 +1256,7 @@ export const MUTANTS: readonly Mutant[] = [
         "if (missing.isEmpty) return 'proceed';",
         "return 'proceed';",
       ),
+      NOTHING_KEPT,
     ],
   },
   {
@@ -1260,6 +1270,7 @@ export const MUTANTS: readonly Mutant[] = [
         "wait.state === 'answered' && hasTimedOut",
         'hasTimedOut',
       ),
+      NOTHING_KEPT,
     ],
   },
   {
