@@ -42,6 +42,19 @@ export interface DotSet {
   has(actor: Actor, n: number): boolean;
 }
 
+/** A clock that may come from another copy of hearsay. `clockFrom` copies it. */
+export interface Dots extends DotSet {
+  readonly isEmpty: boolean;
+  forEach(visit: (actor: Actor, from: number, to: number) => void): void;
+}
+
+/** The dots that a walk of the dot index has yet to visit. A clock of any copy of hearsay is one. */
+export interface DotQueue extends DotSet {
+  actors(): Iterable<Actor>;
+  firstRun(actor: Actor, gapMax: number): { from: number; to: number } | null;
+  remove(actor: Actor, from: number, to: number): void;
+}
+
 export class Clock implements DotSet {
   /** Shared with other clocks, and never changed. */
   #base: ReadonlyMap<Actor, Intervals> | null = null;
@@ -354,6 +367,12 @@ export function* dotsOf(clock: Clock): Generator<Dot> {
 export function clockOf(dots: readonly Dot[]): Clock {
   const clock = new Clock();
   for (const { actor, n } of dots.toSorted((a, b) => a.n - b.n)) clock.add(actor, n);
+  return clock;
+}
+
+/** Adds `dots` to `clock`, by default a new one, and returns that. */
+export function clockFrom(dots: Dots, clock = new Clock()): Clock {
+  dots.forEach((actor, from, to) => clock.add(actor, from, to));
   return clock;
 }
 

@@ -116,3 +116,10 @@ export function wallMsOf(time: Timestamp): number {
   if (rank === ENTERED) return Math.floor(time / 1000);
   return rank === RESTORED ? indexOf(time) - RANGE : RANGE - 1 - indexOf(time);
 }
+
+/** Stands for the time of a batch that is not applied yet. It is later than every dot that the batch has seen. */
+export const LATEST = Number.MAX_SAFE_INTEGER;
+
+/** Returns the timestamp that an entry of a draft gets in a batch with this time. */
+export const appliedTime = ({ time }: { readonly time: number }, batchTime: number): number =>
+  time === LATEST ? batchTime : time === defaultTime(LATEST) ? defaultTime(batchTime) : time;

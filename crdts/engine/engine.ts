@@ -239,8 +239,6 @@ export class Engine extends Records {
   /**
    * Yields the records with `start` <= path < `end` as stored, with null for a corrupt record. Do not write while
    * iterating.
-   *
-   * It keeps this name, because an app bundled with 0.2.0 calls it on the store that a newer node serves.
    */
   storedRows(start: Path, end: Path): Iterable<readonly [Path, StoredRecord | null]> {
     return this.#storedRecords.range(start, end);

@@ -198,3 +198,6 @@ export function expiryAt<W>(host: Host<W>, options?: TtlOption): number {
 
 export const removeUnder = <W>(host: Host<W>, prefix: Path): W =>
   host.removeUnder?.(prefix) ?? host.write(removalsUnder(host, prefix));
+
+/** The records that one slice of a large removal examines: about 10 ms. A smaller removal is an ordinary batch. */
+export const SLICE_RECORDS = 128;

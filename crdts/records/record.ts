@@ -326,3 +326,9 @@ export function readRecords(reader: Reader, pathBytesMax: number, mayBePartial =
   }
   return records;
 }
+
+/** Returns the `entries` whose dots are not among `others`. */
+export function except(entries: readonly Entry[], others: readonly Dot[]): Entry[] {
+  const names = new Set(others.map(({ actor, n }) => actor + n));
+  return entries.filter(({ actor, n }) => !names.has(actor + n));
+}

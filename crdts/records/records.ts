@@ -21,7 +21,7 @@
  * the decomposition of containers into records.
  */
 import { assert } from '../errors/assert.ts';
-import { Clock, type DotSet } from '../causality/clock.ts';
+import { Clock, type DotSet, type DotQueue } from '../causality/clock.ts';
 import { readStored } from '../errors/corruption.ts';
 import { type Actor, type Dot, NUMBERS_END } from '../causality/dot.ts';
 import { HearsayError } from '../errors/error.ts';
@@ -226,7 +226,7 @@ export class Records {
    * `remaining`. Call it until `remaining` is empty to walk the index in short reads. The store may change between
    * calls.
    */
-  walk(remaining: Clock, limit: number): HeldDot[] {
+  walk(remaining: DotQueue, limit: number): HeldDot[] {
     const found: HeldDot[] = [];
     for (const actor of remaining.actors()) {
       for (;;) {

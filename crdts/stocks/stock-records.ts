@@ -9,6 +9,7 @@ import type { Edit } from '../records/records.ts';
 import { isOff, turnOffPermanently } from '../types/toggle.ts';
 import { Ledger, type LedgerSource } from './stock-ledger.ts';
 import { openPath, stockPrefix, stockRecordAt } from './stock-path.ts';
+import { hasCode, type HearsayError } from '../errors/error.ts';
 
 type Records = readonly (readonly [Path, readonly Entry[]])[];
 
@@ -61,3 +62,5 @@ export function sealsOf(source: LedgerSource, map: Path): Edit[] {
   for (const [path, entries] of records) if (isSeal(path, entries)) flags.delete(path);
   return Array.from(flags, turnOffPermanently);
 }
+
+export const isShortage = (error: unknown): error is HearsayError => hasCode(error, ['SoldOut', 'ShareTooSmall']);

@@ -3,7 +3,6 @@
  * underneath.
  */
 import type { LeafSpaces } from '../api/store/device/leaf-spaces.ts';
-import type { LeafDial } from '../api/store/features/feature.ts';
 import { leafFiles } from '../api/store/features/leaf-files.ts';
 import { LEAF_SPACES } from '../api/store/features/refusing.ts';
 import { type OpenedStore, openLocalStore } from '../api/store/local-store.ts';
@@ -32,6 +31,7 @@ import { TabCoordinator } from './tabs/tab-coordinator.ts';
 import { TabStore } from './store/tab-store.ts';
 import { outboxOf } from './storage/file-entries.ts';
 import { statingVersion } from '../platform/transport/app-version.ts';
+import type { LeafDial } from '../api/access/features.ts';
 
 /**
  * Opens this browser's store `name`, creating it if needed, and starts to connect to the nodes in `join`. Resolves as

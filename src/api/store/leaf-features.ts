@@ -6,7 +6,6 @@ import type { Peers } from '../../runtime/mesh/peers.ts';
 import { type LeafSpaces, leafSpaces, type SpaceStorages } from './device/leaf-spaces.ts';
 import { memorySpaces } from './device/memory-spaces.ts';
 import { shareDial } from './device/shared-dial.ts';
-import type { LeafDial } from './features/feature.ts';
 import { leafAgreement } from './features/leaf-agreement.ts';
 import { leafFiles } from './features/leaf-files.ts';
 import { NATIVE_HASH } from '../../runtime/files/records.ts';
@@ -15,6 +14,7 @@ import type { Platform } from './platform.ts';
 import type { LocalSpace } from './space/local-space.ts';
 import type { StoreFeatures } from './store.ts';
 import { statingVersion } from '../../platform/transport/app-version.ts';
+import type { LeafDial } from '../access/features.ts';
 
 export { leafSpaceOf } from './features/in-space.ts';
 

@@ -16,12 +16,12 @@ import type { WaitOptions } from '../../platform/system/waiters.ts';
 import type { ApiStore } from '../types/api-store.ts';
 import type { DestroyOptions, DestroyParts } from './destroying.ts';
 import type { Observable } from './observation.ts';
-import type { IndexesFeature } from './features/feature.ts';
 import type { UnheardMember } from '../../core/replica/members/freshness.ts';
-import type { IndexedSpace } from './space/context.ts';
 import type { Inspector, InspectorHost } from './space/inspector.ts';
 import type { PortRefusal } from '../types/status.ts';
 import type { PortFacts } from '../types/warnings.ts';
+import type { IndexesFeature } from '../access/features.ts';
+import type { IndexedSpace } from '../access/space.ts';
 
 // A user's compiler reads every type that this file imports, and may not have Node's types.
 

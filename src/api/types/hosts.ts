@@ -69,7 +69,7 @@ interface StockTurns {
 export interface BatchingHost extends Host<Writes> {
   readonly stocks?: (StockManager & StockTurns) | undefined;
   /** Writes one batch. Its quorum also covers the stored data under `reliesOn`, which `compose` may still add to. */
-  batch(compose: () => unknown, reliesOn?: readonly Path[]): Writes;
+  batch(compose: () => unknown, options?: Pick<ResolvedWriteOptions, 'reliesOn'>): Writes;
   /** Inside a batch: throws `WriteRefused` if the write rules refuse its edits so far. */
   askRules(): void;
 }

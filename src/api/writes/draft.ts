@@ -17,7 +17,7 @@ import { MemoryStore } from '../../../crdts/ordered/memory.ts';
 import { endOfPrefix, keyPrefixOf, type Path } from '../../../crdts/encoding/path.ts';
 import { type Entry, NO_BYTES } from '../../../crdts/records/record.ts';
 import { rowEditsAt } from '../../../crdts/rows/row-edits.ts';
-import { defaultTime, restoredTime } from '../../../crdts/causality/timestamp.ts';
+import { defaultTime, restoredTime, LATEST } from '../../../crdts/causality/timestamp.ts';
 import { BATCH_BYTES_MAX, BATCH_OPERATIONS_MAX } from '../../runtime/node/limits.ts';
 
 /** The data underneath the overlay. */
@@ -169,14 +169,7 @@ function tooLarge(): HearsayError {
   return new HearsayError('BatchTooLarge', text, { operationsMax: BATCH_OPERATIONS_MAX, bytesMax: BATCH_BYTES_MAX });
 }
 
-/** Stands for the time of a batch that is not applied yet. It is later than every dot that the batch has seen. */
-const LATEST = Number.MAX_SAFE_INTEGER;
-
 function draftTime(origin: Edit['origin']): number {
   if (origin === 'default') return defaultTime(LATEST);
   return origin !== undefined && 'time' in origin ? restoredTime(origin.time) : LATEST;
 }
-
-/** Returns the timestamp that an entry of a draft gets in a batch with this time. */
-export const appliedTime = ({ time }: Entry, batchTime: number): number =>
-  time === LATEST ? batchTime : time === defaultTime(LATEST) ? defaultTime(batchTime) : time;

@@ -16,11 +16,13 @@ import { replaceChunks } from '../../../crdts/types/chunks.ts';
 import { addValue, encodeValue } from '../../../crdts/types/register.ts';
 import { toByteString } from '../../../crdts/encoding/bytes.ts';
 import type { AppStore } from '../../api/store/app-store.ts';
-import { copiesIn, type Copy, erasedIn, filesIn, isReturned, storedCopy } from '../../api/store/space/moved-copies.ts';
-import { type Refusals, refusalsOf } from '../../api/store/space/refusals.ts';
-import type { WritingHost } from '../../api/store/space/store-host.ts';
-import { type BatchRefusal, type RefusedRecord, timeOf } from '../../core/cluster/notices.ts';
-import { lacksRow, ORPHAN_DOCUMENT_REASON } from '../../core/replica/outcomes/stored-refusals.ts';
+import {
+  type BatchRefusal,
+  type RefusedRecord,
+  timeOf,
+  lacksRow,
+  ORPHAN_DOCUMENT_REASON,
+} from '../../core/cluster/notices.ts';
 import type { Write } from '../../runtime/node/write.ts';
 import { localCollection } from '../collections/collection.ts';
 import { mayBePurged, partsOf } from '../collections/parts.ts';
@@ -33,7 +35,8 @@ import { isCascading, isPurged } from '../../core/schema/row-state.ts';
 import { noteWrittenBack } from '../live/written-back.ts';
 import { savedByCopy } from './saved-by-copy.ts';
 import { type Declared, describe, type Unsaved, type UnsavedRow, writeOf } from './describe.ts';
-import { checkedHostOf } from '../live/source.ts';
+import { copiesIn, type Copy, erasedIn, filesIn, isReturned, storedCopy } from '../local/moved-copies.ts';
+import { accessOf, type SpaceAccess, type SharedSpace } from '../../api/access/space.ts';
 
 /** The rows of a move that has met a purge, as they were at the move. `rows` are inserts, parents first. */
 export interface ErasedRows extends Unsaved {
@@ -50,24 +53,24 @@ const isMove = ({ references }: Definition, { kind, values }: UnsavedRow): boole
   kind === 'update' &&
   references.some((each) => isCascading(each) && mayBePurged(each.parent) && each.column.name in values);
 
-const isReturn = (refusals: Refusals, row: UnsavedRow): boolean =>
-  row.kind === 'insert' && isReturned(refusals, keyOf(row));
+const isReturn = (shared: SharedSpace, row: UnsavedRow): boolean =>
+  row.kind === 'insert' && isReturned(shared, keyOf(row));
 
 /** Adds the copies of the action's erased moves and refused returns. The insert of a return stands for the rest of its copy. */
 export function withErased(
   unsaved: Unsaved,
   refusal: BatchRefusal,
   declared: Declared,
-  refusals: Refusals,
+  shared: SharedSpace,
 ): Unsaved & { readonly erased?: ErasedRows } {
   const definitionOf = (row: UnsavedRow): Definition =>
     declared.definitions.find(({ name }) => name === row.collection)!;
-  const returns = unsaved.rows.filter((row) => isReturn(refusals, row));
+  const returns = unsaved.rows.filter((row) => isReturn(shared, row));
   const moves = lacksRow(refusal) ? unsaved.rows.filter((row) => isMove(definitionOf(row), row)) : [];
   if (moves.length + returns.length === 0) return unsaved;
-  const erased = describeCopies([...moves, ...returns], declared, refusals);
+  const erased = describeCopies([...moves, ...returns], declared, shared);
   const copied = new Set(
-    returns.flatMap((row) => erasedIn(refusals).get(keyOf(row))?.records ?? []).map(({ key }) => key),
+    returns.flatMap((row) => erasedIn(shared).get(keyOf(row))?.records ?? []).map(({ key }) => key),
   );
   return {
     rows: unsaved.rows.filter((row) => returns.includes(row) || !copied.has(keyOf(row))),
@@ -78,8 +81,8 @@ export function withErased(
   };
 }
 
-function describeCopies(rows: readonly UnsavedRow[], declared: Declared, refusals: Refusals): ErasedRows {
-  const copies = rows.map((row) => erasedIn(refusals).get(keyOf(row)));
+function describeCopies(rows: readonly UnsavedRow[], declared: Declared, shared: SharedSpace): ErasedRows {
+  const copies = rows.map((row) => erasedIn(shared).get(keyOf(row)));
   const records = copies.flatMap((copy) => copy?.records ?? []);
   // A row may be in the copy of its parent too.
   const distinct = new Map(
@@ -107,9 +110,9 @@ export class Erased {
 
   /** Returns undefined unless the change is a listed move or return with a copy. */
   static of(hub: Hub, definition: Definition, change: UnsavedRow): Erased | undefined {
-    const refusals = refusalsOf(hostOf(hub.source.store).context);
+    const { shared } = hub.source;
     const copy =
-      isMove(definition, change) || isReturn(refusals, change) ? erasedIn(refusals).get(keyOf(change)) : undefined;
+      isMove(definition, change) || isReturn(shared, change) ? erasedIn(shared).get(keyOf(change)) : undefined;
     return copy === undefined || copy.records.length === 0 ? undefined : new Erased(hub, definition, copy);
   }
 
@@ -131,7 +134,7 @@ export class Erased {
 
   /** `values` replace those of the moved row. Throws `RowExists` while `isReserved`, and the errors of an insert. */
   save(store: AppStore<Write>, values: UnsavedRow['values']): Write {
-    const host = checkedHostOf(store);
+    const host = accessOf(store);
     const [root, ...children] = this.#rows as [CopiedRow, ...CopiedRow[]];
     // A child that the purge has missed shows again by itself.
     const rows = [{ ...root, values: { ...root.values, ...values } }, ...children.filter((row) => !this.#exists(row))];
@@ -155,12 +158,12 @@ export class Erased {
         return inBatch(contents);
       }
     };
-    const refusals = refusalsOf(host.context);
+    const refusals = host.shared.refusals;
     const keys = ordered.map(({ definition, id }) => `${definition.name}/${id}`);
     const saved = savedByCopy(refusals.list, this.#copy, root.definition, keys);
     // The copy is marked as returned first, so that the return is never durable without that mark. The write reports a
     // failure of either change.
-    copiesIn(refusals)
+    copiesIn(host.shared)
       .change([], [storedCopy(keys[0]!, this.#copy, true)])
       .catch(() => {});
     const write = writeAll();
@@ -220,11 +223,11 @@ export class Erased {
    * the name of its chunk field (crdts/documents/chunk-path.ts). A name with `:~` is that of a marker or a draft,
    * which is not added.
    */
-  #documentsWrite(host: WritingHost, isOwned: (key: string) => boolean): () => void {
+  #documentsWrite(host: SpaceAccess, isOwned: (key: string) => boolean): () => void {
     const { records, atMs } = this.#copy;
     const isChunk = ({ type, value }: RefusedRecord): boolean => type === 'document' && value.length > 0;
     const keys = new Set([...new Set(records.filter(isChunk).map(({ key }) => key))].filter(isOwned));
-    const later = refusalsOf(host.context).list.filter(
+    const later = host.shared.refusals.list.filter(
       ({ id, slot, reason }) => timeOf(id) >= atMs * 1_000 && !slot.includes(':~') && reason !== ORPHAN_DOCUMENT_REASON,
     );
     const chunks = [...records, ...later].filter((each) => isChunk(each) && each.slot !== '' && keys.has(each.key));
@@ -237,7 +240,7 @@ export class Erased {
   }
 
   /** A key that has got another file since the move keeps that one. */
-  #filesWrite(host: WritingHost, isOwned: (key: string) => boolean): () => void {
+  #filesWrite(host: SpaceAccess, isOwned: (key: string) => boolean): () => void {
     const pathOf = (key: string): Path => typed(keyPrefix(key), 'register');
     const atMs = Date.now();
     const files = filesIn(this.#copy)

@@ -3,8 +3,6 @@ import { HearsayError } from '../../../crdts/errors/error.ts';
 import { hasLiveEntry } from '../../../crdts/records/record.ts';
 import { ID, ID_SUFFIX } from '../../../crdts/rows/row-layout.ts';
 import type { AppStore } from '../../api/store/app-store.ts';
-import { refusalsOf, type StoredRefusal } from '../../api/store/space/refusals.ts';
-import { lacksRow } from '../../core/replica/outcomes/stored-refusals.ts';
 import type { Write } from '../../runtime/node/write.ts';
 import { localCollection } from '../collections/collection.ts';
 import { partsOf } from '../collections/parts.ts';
@@ -23,6 +21,7 @@ import { isCascading, parentIdOf } from '../../core/schema/row-state.ts';
 import { declaredIn, type UnsavedRow } from './describe.ts';
 import { Erased } from './erased-rows.ts';
 import { describeWithheld, withheldWrites } from './withheld.ts';
+import { lacksRow, type StoredRefusal } from '../../core/cluster/notices.ts';
 
 /** A row as its user knows it. */
 export interface NamedRow extends Pick<UnsavedRow, 'collection' | 'id'> {
@@ -62,7 +61,7 @@ export function explainRow(
     return new LiveValue(
       () => (value = share(value, explanationOf(hub, definition, change, reason))),
       (wake) => {
-        const stops = [hub.source.onStep(wake), refusalsIn(hub).subscribe(wake)];
+        const stops = [hub.source.onStep(wake), hub.source.shared.refusals.subscribe(wake)];
         return () => stops.forEach((stop) => stop());
       },
     );
@@ -123,7 +122,7 @@ export function saveAgain(
  */
 function isBeingRemoved(hub: Hub, definition: Definition, id: string): boolean {
   const { table } = partsOf(hub, definition);
-  return table.exists(id) && !hasLiveEntry(hostOf(hub.source.store).entries(table.pathOf(id) + ID_SUFFIX), Date.now());
+  return table.exists(id) && !hasLiveEntry(hub.source.access.entries(table.pathOf(id) + ID_SUFFIX), Date.now());
 }
 
 function definitionOf(collections: Schema | readonly (Schema | Definition)[], change: UnsavedRow): Definition {
@@ -132,13 +131,11 @@ function definitionOf(collections: Schema | readonly (Schema | Definition)[], ch
   throw new HearsayError('InvalidOption', 'Pass an element of `rows`, with the collections that have described it.');
 }
 
-const refusalsIn = (hub: Hub): ReturnType<typeof refusalsOf> => refusalsOf(hostOf(hub.source.store).context);
-
 const byReason = new WeakMap<readonly StoredRefusal[], ReadonlyMap<string, StoredRefusal>>();
 
 /** `explainRow` gets only the reason of an action. Returns undefined once no item has that reason. */
 function listedWith(hub: Hub, reason: string): StoredRefusal | undefined {
-  const { list } = refusalsIn(hub);
+  const { list } = hub.source.shared.refusals;
   if (!byReason.has(list)) byReason.set(list, new Map(list.map((each) => [each.reason, each])));
   return byReason.get(list)!.get(reason);
 }
@@ -180,7 +177,7 @@ function nameOf(hub: Hub, definition: Definition, id: string): NamedRow {
   const name = { collection: definition.name, id, title: titles.of(id) };
   if (table.canHave(id) && table.exists(id))
     return { ...name, state: parentsOf(hub).isMissing(definition, id) ? 'hidden' : 'shown' };
-  const isUnsaved = refusalsIn(hub).list.some(
+  const isUnsaved = hub.source.shared.refusals.list.some(
     ({ key, fields, value }) => key === `${definition.name}/${id}` && fields[0] === ID && value.length > 0,
   );
   if (isUnsaved) return { ...name, state: 'unsaved' };

@@ -1,18 +1,16 @@
 /** The writes of this leaf that members have refused, as live values: by action, and by record. */
 import { addToGroup } from '../../../crdts/ordered/groups.ts';
 import type { Value } from '../../../crdts/encoding/value.ts';
-import { batchOf, type Notice } from '../../core/cluster/notices.ts';
+import { batchOf, type Notice, type StoredRefusal } from '../../core/cluster/notices.ts';
 import type { Definition } from '../collections/schema/definition.ts';
 import { ORPHAN_FILE_REASON } from '../collections/relations/relations.ts';
 import type { Schema } from '../collections/schema/schema.ts';
 import { hubOf } from '../live/hub.ts';
 import { type Live, LiveValue } from '../live/live.ts';
 import { share } from '../live/sharing.ts';
-import { hostOf } from '../../../crdts/handles/host-owner.ts';
 import { check } from '../../platform/system/checks.ts';
 import type { Write } from '../../runtime/node/write.ts';
 import type { AppStore } from '../../api/store/app-store.ts';
-import { type Refusals, refusalsOf, type StoredRefusal } from '../../api/store/space/refusals.ts';
 import {
   type Declared,
   declaredIn,
@@ -23,6 +21,8 @@ import {
   writeOf,
 } from './describe.ts';
 import { type ErasedRows, withErased } from './erased-rows.ts';
+import type { Refusals } from '../../api/access/local.ts';
+import type { SharedSpace } from '../../api/access/space.ts';
 
 /** One batch that a member refused, or several that continue each other. */
 export interface RefusedAction extends Unsaved {
@@ -83,14 +83,14 @@ export function refusedActions(
   const { source, values } = hubOf(store);
   const declared = declaredIn(collections);
   const { definitions, areas } = declared;
-  const refusals = refusalsOf(hostOf(source.store).context);
+  const refusals = source.shared.refusals;
   for (const each of definitions) if (!numbers.has(each)) numbers.set(each, numberCount++);
   return values.get(
     `refused actions ${definitions.map((each) => numbers.get(each)).join()} ${JSON.stringify(areas)}`,
     () =>
       listOf(
         refusals,
-        (stored) => groupsOf(stored).all.map((records) => actionOf(records, declared, refusals)),
+        (stored) => groupsOf(stored).all.map((records) => actionOf(records, declared, source.shared)),
         // An item's id is that of its last batch. More edits of a document may have joined the item since the app read
         // it. The user has not seen those, so only the batches up to `id` are dismissed.
         (stored, id) =>
@@ -104,7 +104,7 @@ export function refusedWrites(store: AppStore<Write>): RefusedWrites {
   const { source, values } = hubOf(store);
   return values.get('refused', () =>
     listOf(
-      refusalsOf(hostOf(source.store).context),
+      source.shared.refusals,
       (stored) => stored.map(refusedWriteOf),
       (_, id) => [id],
     ),
@@ -167,7 +167,7 @@ function groupsOf(stored: readonly StoredRefusal[]): Groups {
 const isDocumentDelete = ({ slot, value, isDropped }: StoredRefusal): boolean =>
   slot !== '' && value.length === 0 && !isDropped;
 
-function actionOf(records: readonly StoredRefusal[], declared: Declared, refusals: Refusals): RefusedAction {
+function actionOf(records: readonly StoredRefusal[], declared: Declared, shared: SharedSpace): RefusedAction {
   const [{ reason, atMs }] = records as [StoredRefusal];
   const batches = [...new Map(records.map((each) => [batchOf(each.id), each])).values()];
   const lost = records.filter(({ isDropped, type, slot }) => isDropped || (type === 'document' && slot === ''));
@@ -179,7 +179,7 @@ function actionOf(records: readonly StoredRefusal[], declared: Declared, refusal
     id: batchOf((records.at(-1) as StoredRefusal).id),
     reason,
     atMs,
-    ...withErased(unsaved, records[0]!, declared, refusals),
+    ...withErased(unsaved, records[0]!, declared, shared),
     batchCount: batches.reduce((sum, { batchCount }) => sum + batchCount, 0),
     missingCount: batches.reduce((sum, { missingCount }) => sum + missingCount, lost.length),
   };

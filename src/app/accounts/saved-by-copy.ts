@@ -8,11 +8,11 @@ import { toByteString } from '../../../crdts/encoding/bytes.ts';
 import { addToGroup } from '../../../crdts/ordered/groups.ts';
 import { EDITED, ID } from '../../../crdts/rows/row-layout.ts';
 import { isStockField } from '../../../crdts/stocks/stock-path.ts';
-import type { Copy } from '../../api/store/space/moved-copies.ts';
-import type { StoredRefusal } from '../../api/store/space/refusals.ts';
 import { batchOf, type RefusedRecord } from '../../core/cluster/notices.ts';
 import { isCascading } from '../../core/schema/row-state.ts';
+import { type StoredRefusal } from '../../core/cluster/notices.ts';
 import type { Definition } from '../collections/schema/definition.ts';
+import type { Copy } from '../local/moved-copies.ts';
 
 const placeOf = ({ key, fields, element }: RefusedRecord): string =>
   JSON.stringify([key, fields, toByteString(element)]);

@@ -4,14 +4,13 @@ import type { Definition } from '../collections/schema/definition.ts';
 import type { Schema } from '../collections/schema/schema.ts';
 import { type Live, LiveValue } from '../live/live.ts';
 import { share } from '../live/sharing.ts';
-import { hostOf } from '../../../crdts/handles/host-owner.ts';
 import { type Source, sourceOf } from '../live/source.ts';
 import { check } from '../../platform/system/checks.ts';
 import type { Write } from '../../runtime/node/write.ts';
 import type { AppStore } from '../../api/store/app-store.ts';
 import { idle } from '../../platform/system/timers.ts';
 import { declaredIn, describe, type Unsaved, type UnsavedWrite } from './describe.ts';
-import { keyOfId, withheldIn, type WithheldWrite } from '../../api/store/space/withheld-items.ts';
+import type { WithheldWrite } from '../../api/access/local.ts';
 
 export type { WithheldWrite };
 
@@ -53,7 +52,7 @@ export function describeWithheld(
 
 function listOf(source: Source): WithheldWrites {
   const { store } = source;
-  const { context } = hostOf(store);
+  const { withheld } = source.shared;
   const wakes = new Set<() => void>();
   let list: readonly WithheldWrite[] = Object.freeze([]);
   let isOpen = store.status().state === 'open';
@@ -61,8 +60,8 @@ function listOf(source: Source): WithheldWrites {
   const get = (): readonly WithheldWrite[] => {
     const items: WithheldWrite[] = [];
     const known = new Map(list.map((item) => [item.id, item]));
-    if (context?.observed !== undefined && isOpen)
-      for (const item of withheldIn(context.observed.engine.store, known, store.status().space?.state === 'deleted'))
+    if (isOpen)
+      for (const item of withheld.list(known, store.status().space?.state === 'deleted'))
         if (items.push(item) === WITHHELD_LISTED_MAX) break;
     return (list = share(list, items));
   };
@@ -78,7 +77,7 @@ function listOf(source: Source): WithheldWrites {
   });
   const dismiss = async (id: string): Promise<void> => {
     check('id', id, typeof id === 'string' && /^([0-9a-f]{2}){10,16}$/.test(id), 'the id of a withheld write');
-    await context?.notes.forget(keyOfId(id));
+    await withheld.dismiss(id);
     for (const wake of wakes) wake();
   };
   return { get, subscribe, dismiss };

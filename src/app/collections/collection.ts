@@ -20,7 +20,6 @@ import { sealsOf } from '../../../crdts/stocks/stock-records.ts';
 import { hubOf } from '../live/hub.ts';
 import { type Live, LiveValue } from '../live/live.ts';
 import { share } from '../live/sharing.ts';
-import { overLeftovers } from '../../core/replica/outcomes/lost-rows.ts';
 import type { Receipt, Write } from '../../runtime/node/write.ts';
 import type { AppStore } from '../../api/store/app-store.ts';
 import type { WritingHost } from '../../api/store/space/store-host.ts';
@@ -71,7 +70,9 @@ import type { Table } from './reading/table.ts';
 import { checkIdIsFree, liveTrash, purgeMany, purgeOne, restoreRow, trashRow } from './writing/trash.ts';
 import { warnOfUndefined } from './queries/undefined-filter.ts';
 import { type Duplicate, claimantsOf, liveDuplicates } from './relations/unique.ts';
-import { checkedHostOf } from '../live/source.ts';
+import { overLeftovers } from '../../../crdts/rows/leftovers.ts';
+import { unclaimedIn } from '../local/unclaimed.ts';
+import { accessOf, type SpaceAccess } from '../../api/access/space.ts';
 
 const collections = new WeakMap<object, WeakMap<Definition, object>>();
 
@@ -102,7 +103,7 @@ export function collection(store: AppStore | Remote, definition: Definition): ob
 export function localCollection<F extends Fields>(store: AppStore, definition: Definition<F>): Collection<F> {
   const untyped = checked(definition as unknown as Definition);
   const parts = partsOf(hubOf(store), untyped);
-  return cached(store, untyped, () => new Collection(checkedHostOf(store), definition, parts)) as Collection<F>;
+  return cached(store, untyped, () => new Collection(accessOf(store), definition, parts)) as Collection<F>;
 }
 
 function checked(definition: Definition): Definition {
@@ -115,14 +116,14 @@ function checked(definition: Definition): Definition {
 /** The methods are bound, so they can be destructured. Inside `store.batch`, writes become part of the batch. */
 export class Collection<F extends Fields> extends Opaque {
   readonly definition: Definition<F>;
-  readonly #host: WritingHost;
+  readonly #host: SpaceAccess;
   readonly #parts: Parts;
   readonly #table: Table;
   readonly #indexes: Indexes;
   readonly #order: ManualOrder;
 
   /** Internal: use `collection`. */
-  constructor(host: WritingHost, definition: Definition<F>, parts: Parts) {
+  constructor(host: SpaceAccess, definition: Definition<F>, parts: Parts) {
     super();
     const { table, indexes, order } = parts;
     this.#parts = parts;
@@ -335,7 +336,10 @@ export class Collection<F extends Fields> extends Opaque {
     if (definition.isOrdered || after !== undefined)
       for (const edit of this.#place(id, after))
         edits.push(after === undefined ? { ...edit, origin: 'default' } : edit);
-    const writeRow = (): Write => this.#host.write(removals.length > 0 ? overLeftovers(this.#host, map, edits) : edits);
+    const writeRow = (): Write =>
+      this.#host.write(
+        removals.length > 0 ? overLeftovers(this.#host, map, edits, unclaimedIn(this.#host, map)) : edits,
+      );
     const stocks = fields.filter(isStockEdit);
     const writeWithStocks = (): void => {
       void writeRow();
@@ -447,7 +451,7 @@ export class Collection<F extends Fields> extends Opaque {
       if (flagged.length > 0) void this.#host.write(flagged);
     };
     const attempt = (): Write => this.#parts.moves.around(id, edits, () => this.#host.batch(compose));
-    return this.#host.taking?.(attempt) ?? attempt();
+    return this.#host.taking(attempt);
   }
 
   #changeStocks(map: Path, edits: readonly StockEdit[]): void {
@@ -460,7 +464,7 @@ export class Collection<F extends Fields> extends Opaque {
       const column = this.definition.columns.get(name);
       if (column === undefined) continue;
       const path = map + suffixOf(column.storedName, column.type);
-      if (!edits.some((edit) => edit.path === path)) this.#host.context?.skipped.add(path);
+      if (!edits.some((edit) => edit.path === path)) this.#host.shared.relyOn(path);
     }
   }
 

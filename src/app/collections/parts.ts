@@ -64,7 +64,7 @@ export function partsOf(hub: Hub, definition: Definition): Parts {
   if (hub.source.isLeaf && definition.files.length > 0) parts.held.push(new Orphans(table, new OrphanFiles(table)));
   if (hub.source.isLeaf && definition.documents.length > 0)
     parts.held.push(new Orphans(table, new OrphanDocuments(table)));
-  const trash = hostOf(hub.source.store).context?.trash;
+  const { trash } = hub.source.shared;
   if (mayBePurged(definition)) trash?.use({ description: outlineOf(definition) });
   else trash?.useWithoutTrash(definition.name);
   return parts;

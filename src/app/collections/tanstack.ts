@@ -11,7 +11,6 @@
  */
 import type { CollectionConfig, PendingMutation } from '@tanstack/db';
 import { HearsayError } from '../../../crdts/errors/error.ts';
-import { hostOf } from '../../../crdts/handles/host-owner.ts';
 import { type Source, sourceOf } from '../live/source.ts';
 import type { Write } from '../../runtime/node/write.ts';
 import type { AppStore } from '../../api/store/app-store.ts';
@@ -21,6 +20,7 @@ import { keyOf, type Parts } from './schema/equality.ts';
 import { type Fields, type Input, type Patch, type Row, schemaOf } from './schema/fields.ts';
 import { OptimisticRows } from './optimistic-rows.ts';
 import type { Validator, ValidationResult } from './schema/validator.ts';
+import { accessOf } from '../../api/access/space.ts';
 
 type Mutation = Pick<PendingMutation, 'type' | 'key' | 'original' | 'modified' | 'changes'> & {
   readonly collection: { readonly id: string; readonly config: { readonly sync: object } };
@@ -119,7 +119,7 @@ export async function writeTransaction({
     store.batch(() => {
       for (const { mutation, target } of writes) void apply(mutation, target as Target);
     });
-  await (hostOf(store).taking?.(attempt) ?? attempt());
+  await accessOf(store).taking(attempt);
 }
 
 function apply({ type, key, original, modified, changes }: Mutation, { store, definition, pending }: Target): Write {

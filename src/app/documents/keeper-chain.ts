@@ -26,7 +26,7 @@ import type { Entry } from '../../../crdts/records/record.ts';
 import type { Write } from '../../runtime/node/write.ts';
 import { dotOf, type KeeperRefusals } from './keeper-refusals.ts';
 import type { DocumentStore } from './library.ts';
-import { contextOf } from './refused-edits.ts';
+import { sharedOf } from './refused-edits.ts';
 
 interface ChainParts {
   readonly store: DocumentStore;
@@ -36,7 +36,7 @@ interface ChainParts {
   readonly isFollowing: () => boolean;
 }
 
-/** By the context of a space, and the key of an open document: the chain that has written it last in this tab or process. */
+/** By space, and the key of an open document: the chain that has written it last in this tab or process. */
 const lastWriters = new WeakMap<object, Map<string, object>>();
 
 export class KeeperChain {
@@ -72,12 +72,12 @@ export class KeeperChain {
   /** Call before a write. Tells the log which timestamp to name, and what the write depends on. */
   prepare(): void {
     const { store, key, log, refusals, isFollowing } = this.#parts;
-    const [context, { time }] = [contextOf(store), refusals];
-    if (context === undefined || time === undefined) return;
-    const writers = lastWriters.get(context) ?? new Map<string, object>();
+    const [shared, { time }] = [sharedOf(store), refusals];
+    if (time === undefined) return;
+    const writers = lastWriters.get(shared) ?? new Map<string, object>();
     // The whole log is too much to read for each keystroke.
     if (!isFollowing() || writers.get(key) !== this.#id) this.#skip(time);
-    lastWriters.set(context, writers.set(key, this.#id));
+    lastWriters.set(shared, writers.set(key, this.#id));
     log.refusalTime = Math.max(time, this.#skippedTime);
     log.dependsOn = this.#due;
   }
@@ -95,8 +95,7 @@ export class KeeperChain {
 
   /** Call after the editor's last write. */
   close(): void {
-    const context = contextOf(this.#parts.store);
-    if (context !== undefined) lastWriters.get(context)?.delete(this.#parts.key);
+    lastWriters.get(sharedOf(this.#parts.store))?.delete(this.#parts.key);
   }
 
   #skip(refusalTime: number): void {
@@ -119,8 +118,8 @@ export class KeeperChain {
    * those of a device whose clock is ahead, so it goes by the time. That also leaves out its drafts.
    */
   #maySkip({ actor, time }: Entry): boolean {
-    const observed = contextOf(this.#parts.store)?.observed;
-    return observed?.isMirror === true ? time < 1_000 * Date.now() : observed?.history?.runs.has(actor) === true;
+    const { replica } = sharedOf(this.#parts.store);
+    return replica?.isMirror === true ? time < 1_000 * Date.now() : replica?.isOwnActor(actor) === true;
   }
 }
 

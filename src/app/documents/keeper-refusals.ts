@@ -8,11 +8,10 @@
  * A lost right has the same effect if it withholds a chunk. A change that the store rejects for lack of a right is not
  * in the log, so the keeper carries on. It keeps a copy among the withheld writes until a later attempt succeeds.
  */
-import { Clock } from '../../../crdts/causality/clock.ts';
+import { Clock, type Dots, clockFrom } from '../../../crdts/causality/clock.ts';
 import type { Actor } from '../../../crdts/causality/dot.ts';
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import { wallMsOf } from '../../../crdts/causality/timestamp.ts';
-import type { Refusals } from '../../api/store/space/refusals.ts';
 import { dotOfId } from '../../core/cluster/notices.ts';
 import type { DocumentRefusal, DocumentStore, Library } from './library.ts';
 import {
@@ -24,6 +23,7 @@ import {
   WithheldDraft,
   withheldDots,
 } from './refused-edits.ts';
+import type { Refusals } from '../../api/access/local.ts';
 
 /**
  * How long the report of a refusal waits for the validation results on later changes. An app opens the document again
@@ -81,7 +81,7 @@ export class KeeperRefusals {
   /** On a leaf: the dots of all chunks that the library has ever had. */
   readonly #held = new Clock();
   /** The refused dots that `#held` was last compared with. */
-  #compared: Clock | undefined;
+  #compared: Dots | undefined;
   #stopped: Stop | undefined;
 
   readonly #withheldDraft: WithheldDraft;
@@ -149,7 +149,7 @@ export class KeeperRefusals {
     }
     if (this.#stopped !== undefined || dots === this.#compared) return;
     this.#compared = dots;
-    if (dots.intersect(this.#held).isEmpty) return;
+    if (clockFrom(dots).intersect(this.#held).isEmpty) return;
     const isHeld = ({ id }: { id: string }): boolean => this.#held.has(...dotOfId(id));
     const records = this.#refusals.list.filter((each) => isOfDocument(each, key));
     // The app may have dismissed the item already.

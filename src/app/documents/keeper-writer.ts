@@ -16,7 +16,7 @@ import type { KeeperReader } from './keeper-reader.ts';
 import { codeOf, type Keep, type KeeperRefusals } from './keeper-refusals.ts';
 import type { DocumentStore, Library } from './library.ts';
 import { isRetrying } from '../../platform/system/stalled-waits.ts';
-import { contextOf } from './refused-edits.ts';
+import { sharedOf } from './refused-edits.ts';
 
 /** More unwritten changes than this are merged into one. They pile up while the store refuses them. */
 const UNWRITTEN_MAX = 8;
@@ -95,9 +95,8 @@ export class KeeperWriter {
   }
 
   setUnwritten(isUnwritten: boolean): void {
-    const context = contextOf(this.#parts.store);
-    if (isUnwritten && !this.#parts.isClosed())
-      this.#release ??= context?.unwritten.hold(() => this.flush(), this.#parts.key);
+    const { unwritten } = sharedOf(this.#parts.store);
+    if (isUnwritten && !this.#parts.isClosed()) this.#release ??= unwritten.hold(() => this.flush(), this.#parts.key);
     else {
       this.#release?.();
       this.#release = undefined;

@@ -2,7 +2,6 @@
 import type { Handles } from '../../../crdts/handles/handles.ts';
 import type { Write } from '../../runtime/node/write.ts';
 import type { Watch } from '../../api/store/space/watch.ts';
-import type { WritingHost } from '../../api/store/space/store-host.ts';
 
 /** One document of a library whose changes are bytes. */
 export interface Library {
@@ -41,7 +40,7 @@ export type Rest = 'all' | 'less' | 'broken';
 type DocumentStoreEvent = 'closing' | 'flushing' | 'caughtUp';
 
 /** The result of `open`, in Node or in a page. */
-export interface DocumentStore extends Handles<Write, WritingHost> {
+export interface DocumentStore extends Handles<Write> {
   watch(prefix: string): Watch;
   synced?(options: { timeoutMs: number }): Promise<void>;
   on(name: DocumentStoreEvent, listener: () => void): unknown;

@@ -4,36 +4,30 @@
  * used after it had stopped saving. A draft is the whole document. Chunks that a lost right has withheld count too.
  * A draft that is due to a lost right is stored as a withheld write.
  */
-import { Writer } from '../../../crdts/encoding/bytes.ts';
 import { kindOfField } from '../../../crdts/documents/chunk-path.ts';
 import { chunksAmong, DocumentLog } from '../../../crdts/documents/document-log.ts';
 import type { Actor, Dot } from '../../../crdts/causality/dot.ts';
 import { fieldPrefix, keyPrefix, typed } from '../../../crdts/encoding/path.ts';
-import { NO_BYTES, writeStoredRecord } from '../../../crdts/records/record.ts';
-import { dotOfKey, keyOfDot } from '../../../crdts/records/records.ts';
+import { NO_BYTES } from '../../../crdts/records/record.ts';
 import { encodeValue } from '../../../crdts/types/register.ts';
 import { coversKey, prefixesFrom } from '../../core/cluster/prefixes.ts';
-import { idOf } from '../../core/cluster/notices.ts';
-import { ORPHAN_DOCUMENT_REASON } from '../../core/replica/outcomes/stored-refusals.ts';
-import { FINAL, WITHHELD } from '../../core/replica/outcomes/withholding.ts';
+import { idOf, ORPHAN_DOCUMENT_REASON, type StoredRefusal } from '../../core/cluster/notices.ts';
 import type { StoreStatus } from '../../api/types/status.ts';
-import type { SpaceContext } from '../../api/store/space/context.ts';
-import { erasedIn } from '../../api/store/space/moved-copies.ts';
-import { type Refusals, refusalsOf, type StoredRefusal } from '../../api/store/space/refusals.ts';
-import { keyOfId, withheldIn, type WithheldWrite } from '../../api/store/space/withheld-items.ts';
 import type { DocumentStore } from './library.ts';
 import { throughStalls } from '../../platform/system/stalled-waits.ts';
-import { hostOf } from '../../../crdts/handles/host-owner.ts';
+import type { WithheldWrite, Refusals, Withheld } from '../../api/access/local.ts';
+import { erasedIn } from '../local/moved-copies.ts';
+import { type SharedSpace, accessOf } from '../../api/access/space.ts';
 
-export const contextOf = (store: DocumentStore): SpaceContext | undefined => hostOf(store)?.context;
+export const sharedOf = (store: DocumentStore): SharedSpace => accessOf(store).shared;
 
-export const refusalsAt = (store: DocumentStore): Refusals => refusalsOf(contextOf(store));
+export const refusalsAt = (store: DocumentStore): Refusals => sharedOf(store).refusals;
 
 const spaceOf = (store: DocumentStore) => store as unknown as { status(): StoreStatus; flush(): Promise<void> };
 
 /** Calls `then` once the changes so far are in a commit, at once if they are. A store that fails reports that itself. */
 export function onceCommitted(store: DocumentStore, then: () => void): void {
-  if (contextOf(store)?.observed?.isDirty !== true) return then();
+  if (sharedOf(store).replica?.isDirty !== true) return then();
   Promise.resolve()
     .then(() => throughStalls(() => spaceOf(store).flush()))
     .then(then, () => {});
@@ -56,7 +50,7 @@ export function withRefusedChanges(store: DocumentStore, key: string, kind: stri
 
 /** Returns the changes that a document had when this device moved its row, if a purge has erased that. */
 function erasedChanges(store: DocumentStore, key: string, kind: string): Uint8Array[] {
-  const records = [...erasedIn(refusalsAt(store)).values()].flatMap((copy) => copy.records);
+  const records = [...erasedIn(sharedOf(store)).values()].flatMap((copy) => copy.records);
   const own = records.filter((each) => each.key === key && each.fields.length === 0 && kindOfField(each.slot) === kind);
   return chunksAmong(own.map(({ value }) => value));
 }
@@ -79,14 +73,13 @@ export function refusedChanges(store: DocumentStore, key: string, kind: string):
 }
 
 function withheldOf(store: DocumentStore, document: string, kind: string): WithheldWrite[] {
-  const keys = contextOf(store)?.observed?.engine.store;
-  const all = keys === undefined ? [] : [...withheldIn(keys)];
+  const all = [...sharedOf(store).withheld.list()];
   return all.filter(({ key, fields }) => key === document && kindOfField(fields[0] ?? '') === kind);
 }
 
 /** Returns the dots of the document's withheld chunks that are not dismissed. */
 export const withheldDots = (store: DocumentStore, key: string, kind: string): Dot[] =>
-  withheldOf(store, key, kind).map(({ id }) => dotOfKey(keyOfId(id).slice(WITHHELD.length)));
+  withheldOf(store, key, kind).map(({ id }) => sharedOf(store).withheld.dotOf(id));
 
 /** Whether the token still lets the user read the key. False without a token: only a deleted space then withholds writes. */
 export function mayRead(store: DocumentStore, key: string): boolean {
@@ -96,9 +89,9 @@ export function mayRead(store: DocumentStore, key: string): boolean {
 
 /** Whether the store has evicted the key, and has not fetched it again. The keys of a deleted space count as deleted. */
 export function isEvicted(store: DocumentStore, key: string): boolean {
-  const observed = contextOf(store)?.observed;
-  if (observed === undefined) return false;
-  if (coversKey(observed.interests ?? null, key)) return observed.engine.isAwaited(keyPrefix(key));
+  const { replica } = sharedOf(store);
+  if (replica === undefined) return false;
+  if (coversKey(replica.interests, key)) return replica.isAwaited(keyPrefix(key));
   return spaceOf(store).status().space?.state !== 'deleted';
 }
 
@@ -106,39 +99,32 @@ const randomActor = (): Actor => String.fromCharCode(...crypto.getRandomValues(n
 
 /** Keeps the edits that one editor has no right to write among the withheld writes. */
 export class WithheldDraft {
-  readonly #context: SpaceContext;
+  readonly #withheld: Withheld;
   readonly #key: string;
   readonly #kind: string;
   readonly #actor = randomActor();
   #n = 0;
-  #storedKey: string | undefined;
+  #id: string | undefined;
 
   constructor(store: DocumentStore, key: string, kind: string) {
-    this.#context = contextOf(store) as SpaceContext;
+    this.#withheld = sharedOf(store).withheld;
     this.#key = key;
     this.#kind = kind;
   }
 
   /** Replaces the draft. It gets a new id, so that dismissing what the user has seen leaves it. */
   async keep(change: Uint8Array): Promise<void> {
-    const [actor, n] = [this.#actor, ++this.#n];
-    const entry = { actor, n, time: 0, kind: 'live', body: encodeValue(change), expires: 0 } as const;
-    // This is the stored format of a withheld write (`WITHHELD` in src/core/replica/outcomes/withholding.ts). Despite
-    // its name, `notes.forget` stores the value that it is given.
-    const writer = new Writer();
-    writer.byte(FINAL);
-    writer.byteStringBlob(typed(fieldPrefix(typed(keyPrefix(this.#key), 'map'), draftField(this.#kind)), 'register'));
-    writeStoredRecord(writer, { entries: [entry], causalContext: null });
-    const key = WITHHELD + keyOfDot(actor, n);
-    const done = [this.#context.notes.forget(key, writer.finish()), this.remove()];
-    this.#storedKey = key;
+    const dot = { actor: this.#actor, n: ++this.#n };
+    const path = typed(fieldPrefix(typed(keyPrefix(this.#key), 'map'), draftField(this.#kind)), 'register');
+    const done = [this.#withheld.add(dot, path, encodeValue(change)), this.remove()];
+    this.#id = this.#withheld.idOf(dot);
     await Promise.all(done);
   }
 
   async remove(): Promise<void> {
-    const key = this.#storedKey;
-    this.#storedKey = undefined;
-    if (key !== undefined) await this.#context.notes.forget(key);
+    const id = this.#id;
+    this.#id = undefined;
+    if (id !== undefined) await this.#withheld.dismiss(id);
   }
 }
 

@@ -9,7 +9,7 @@ import { concat } from '../../../crdts/encoding/bytes.ts';
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import { CHUNK_BYTES, HASH_BYTES } from '../../core/protocol/files.ts';
 import { hex } from '../../core/protocol/terms.ts';
-import type { FilesFeature } from '../../api/store/features/feature.ts';
+import type { FileAccess } from '../../api/access/features.ts';
 
 export const BLOCK_CHUNKS = 16;
 export const BLOCK_BYTES = BLOCK_CHUNKS * CHUNK_BYTES;
@@ -34,7 +34,7 @@ export async function blockOf(contents: Contents, index: number): Promise<Uint8A
   return new Uint8Array(await contents.slice(start, end).arrayBuffer());
 }
 
-type Hashes = Pick<FilesFeature, 'hash' | 'isHashNative'>;
+type Hashes = Pick<FileAccess, 'hash' | 'isHashNative'>;
 
 export class Hasher {
   readonly #access: Hashes;

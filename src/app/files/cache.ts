@@ -14,15 +14,14 @@
  * src/core/protocol/files.ts explains descriptions and contents, and blocks.ts explains blocks.
  */
 import { type FileDescription, KEEP_MS } from '../../core/protocol/files.ts';
-import { copiedFilesIn } from '../../api/store/space/moved-copies.ts';
-import { refusalsOf } from '../../api/store/space/refusals.ts';
 import type { SpaceApi } from '../../api/store/space/space-api.ts';
-import { hostOf } from '../../../crdts/handles/host-owner.ts';
 import { blockCountOf } from './blocks.ts';
 import type { KeptBlocks } from './download.ts';
 import { type ListedFile, listedFile } from './missing.ts';
 import { blocksNamed, nameOf, type PageDatabase, resultOf, type Tables } from './page-database.ts';
 import { coversKey } from '../../core/cluster/prefixes.ts';
+import { copiedFilesIn } from '../local/moved-copies.ts';
+import { accessOf } from '../../api/access/space.ts';
 
 /** A file that was used this recently is not dropped as outdated. Another tab may know of it before this one does. */
 const RECENT_MS = 10_000;
@@ -150,7 +149,7 @@ export class Cache {
 
   #excessAmong(all: Cached[], uploading: ReadonlySet<string>): Cached[] {
     const isChecked = !this.#store.status().leaf?.onlyHere;
-    const copied = copiedFilesIn(refusalsOf(hostOf(this.#store).context));
+    const copied = copiedFilesIn(accessOf(this.#store).shared);
     const moved = new Set(copied.map(({ key, description }) => nameOf(key, description.file)));
     let [bytes, keptBytes] = [0, 0];
     return all

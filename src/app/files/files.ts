@@ -11,7 +11,6 @@ import { abortWith } from '../../platform/system/abort.ts';
 import { soon } from '../../platform/system/timers.ts';
 import { withOrigin } from '../live/file-origin.ts';
 import { type Live, reportErrors } from '../live/live.ts';
-import { hostOf } from '../../../crdts/handles/host-owner.ts';
 import { sourceOf } from '../live/source.ts';
 import { unrecorded } from '../live/unrecorded.ts';
 import { live } from '../live/values.ts';
@@ -29,7 +28,6 @@ import {
 } from '../../core/protocol/files.ts';
 import { hex } from '../../core/protocol/terms.ts';
 import { type Level, requiredCount } from '../../core/quorum/levels.ts';
-import type { FilesFeature } from '../../api/store/features/feature.ts';
 import type { Space, SpaceApi } from '../../api/store/space/space-api.ts';
 import type { Store } from '../../api/store/store.ts';
 import { blockOf, type Contents, Hasher, sizeOf } from './blocks.ts';
@@ -50,6 +48,8 @@ import {
   restoreOnMember,
   upload,
 } from './upload.ts';
+import { accessOf } from '../../api/access/space.ts';
+import type { FileAccess } from '../../api/access/features.ts';
 
 /** As long as a quorum waits. It covers a page that has just started to connect. */
 const TIMEOUT_MS = 5_000;
@@ -93,7 +93,7 @@ const instances = new WeakMap<SpaceApi, Files>();
  */
 export function filesOf(store: Store | Space, options: FilesOptions = {}): Files {
   const source = sourceOf(store);
-  const access = hostOf(store).context?.features.files;
+  const access = source.shared.files;
   if (access === undefined) throw new HearsayError('InvalidOption', 'filesOf() takes a store from open(), or a space.');
   const files = instances.get(source.store) ?? new Files(source.store, access);
   instances.set(source.store, files);
@@ -115,7 +115,7 @@ export class Files extends Opaque {
   readonly #putting = new Map<string, string>();
 
   /** Internal: use `filesOf`. */
-  constructor(store: SpaceApi, access: FilesFeature) {
+  constructor(store: SpaceApi, access: FileAccess) {
     super();
     const { name } = access;
     const restorer = restorerOf(store, access);
@@ -167,7 +167,7 @@ export class Files extends Opaque {
     const draft = { file, name, type, size, hash: '', storedMs };
     const seen = this.#seen(key);
     this.#putting.set(draft.file, key);
-    const ended = hostOf(this.#store).context?.unwritten.hold(undefined, key);
+    const ended = accessOf(this.#store).shared.unwritten.hold(undefined, key);
     return this.#call(transfer, async (wait, report) => {
       await this.#checkWritable(key, draft.file);
       const progressed = (bytes: number): void => report({ bytes, size });
@@ -195,7 +195,7 @@ export class Files extends Opaque {
   async resolve(key: string, file: string, options: Omit<TransferOptions, 'onProgress'> = {}): Promise<void> {
     check('file', file, typeof file === 'string', 'the id of a file');
     const seen = this.#seen(key);
-    const ended = hostOf(this.#store).context?.unwritten.hold(undefined, key);
+    const ended = accessOf(this.#store).shared.unwritten.hold(undefined, key);
     await this.#call(options, async (wait) => {
       await this.#checkWritable(key, randomId());
       await this.#reload();

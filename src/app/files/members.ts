@@ -5,13 +5,13 @@
 import { HearsayError, hasCode } from '../../../crdts/errors/error.ts';
 import { unhex } from '../../core/protocol/terms.ts';
 import type { FileAnswer } from '../../core/protocol/files.ts';
-import type { AskMember, FilesFeature } from '../../api/store/features/feature.ts';
 import type { SpaceApi } from '../../api/store/space/space-api.ts';
 import type { StoreStatus } from '../../api/types/status.ts';
 import { backoffMs } from '../../core/cluster/backoff.ts';
 import { pause, unlessAborted } from '../../platform/system/abort.ts';
 import { type MemberRoute, routesTo } from '../../platform/transport/member-dial.ts';
 import { FileConnection } from './connection.ts';
+import type { AskMember, FileAccess } from '../../api/access/features.ts';
 
 /** The pause after all members have failed doubles between these. */
 const RETRY_MS_MIN = 20;
@@ -39,7 +39,7 @@ export interface Wait {
 
 export class Members {
   readonly #store: SpaceApi;
-  readonly #access: FilesFeature;
+  readonly #access: FileAccess;
   readonly #connections = new Map<string, FileConnection>();
   /** The member that last transferred a chunk. An interrupted upload resumes only there. */
   #preferred: string | undefined;
@@ -48,7 +48,7 @@ export class Members {
   /** When each transfer last made progress. Its chunks are separate attempts, which wait behind each other. */
   readonly #progressMs = new WeakMap<Wait, number>();
 
-  constructor(store: SpaceApi, access: FilesFeature) {
+  constructor(store: SpaceApi, access: FileAccess) {
     this.#store = store;
     this.#access = access;
   }
@@ -144,7 +144,7 @@ export class Members {
     this.#tokenId = self.signIn?.tokenId;
     const known = this.#connections.get(node);
     if (known !== undefined) return known;
-    const dial = this.#access.dial as NonNullable<FilesFeature['dial']>;
+    const dial = this.#access.dial as NonNullable<FileAccess['dial']>;
     const connection = new FileConnection({
       node,
       url,

@@ -15,7 +15,6 @@
 import { hasCode } from '../../../crdts/errors/error.ts';
 import { keyPrefix, typed } from '../../../crdts/encoding/path.ts';
 import { live } from '../live/values.ts';
-import { hostOf } from '../../../crdts/handles/host-owner.ts';
 import { sourceOf } from '../live/source.ts';
 import { type FileManager, keepFiles, type Losers, removalOfFiles } from '../live/undo/files.ts';
 import { unrecorded } from '../live/unrecorded.ts';
@@ -29,9 +28,6 @@ import {
   groupOf,
   REPLACES_MAX,
 } from '../../core/protocol/files.ts';
-import type { FilesFeature } from '../../api/store/features/feature.ts';
-import { erasedIn, filesIn } from '../../api/store/space/moved-copies.ts';
-import { refusalsOf } from '../../api/store/space/refusals.ts';
 import type { SpaceApi } from '../../api/store/space/space-api.ts';
 import { storeClosed } from '../../platform/storage/refusals.ts';
 import { idle } from '../../platform/system/timers.ts';
@@ -39,6 +35,9 @@ import { infoOf } from './listing.ts';
 import { gone, isGone, Members, type Wait } from './members.ts';
 import type { PageFiles } from './page-files.ts';
 import { described, hasVersion, idOf, restoreOnMember } from './upload.ts';
+import { erasedIn, filesIn } from '../local/moved-copies.ts';
+import { accessOf } from '../../api/access/space.ts';
+import type { FileAccess } from '../../api/access/features.ts';
 
 /** Files that wait for a member to keep them: as many as one step can delete. Beyond that, the oldest is not kept. */
 const PENDING_KEEPS_MAX = 10_000;
@@ -79,7 +78,7 @@ interface Call {
 const restorers = new WeakMap<SpaceApi, Restorer>();
 
 /** Returns the one restorer of a store or a space. The first call makes it the `FileManager` of the undo histories. */
-export function restorerOf(store: SpaceApi, access: FilesFeature): Restorer {
+export function restorerOf(store: SpaceApi, access: FileAccess): Restorer {
   const restorer = restorers.get(store) ?? new Restorer(store, access);
   restorers.set(store, restorer);
   return restorer;
@@ -108,7 +107,7 @@ export class Restorer implements FileManager {
   #erased = new Set<string>();
 
   /** Internal: use `restorerOf`. */
-  constructor(store: SpaceApi, access: FilesFeature) {
+  constructor(store: SpaceApi, access: FileAccess) {
     const closing = new AbortController();
     const { leaf, state } = store.status();
     this.store = store;
@@ -257,7 +256,7 @@ export class Restorer implements FileManager {
   /** The members may still have the contents of a moved row that a purge has just erased. */
   #keepErased(): void {
     const asked = this.#erased;
-    const files = [...erasedIn(refusalsOf(hostOf(this.store).context)).values()].flatMap(filesIn);
+    const files = [...erasedIn(accessOf(this.store).shared).values()].flatMap(filesIn);
     this.#erased = new Set(files.map(({ key, description }) => nameOf(key, description.file)));
     for (const { key, description } of files)
       if (!asked.has(nameOf(key, description.file))) this.keep(key, description);
@@ -310,7 +309,7 @@ export class Restorer implements FileManager {
     const files = idsOf([version, ...losers.before], earlier?.files).slice(0, CANCELLED_IDS_MAX);
     const replaces = idsOf([replaced, ...losers.after], earlier?.replaces).slice(0, REPLACES_MAX);
     const isDirect = this.page === undefined || earlier?.isDirect === true;
-    const release = hostOf(this.store).context?.unwritten.hold(undefined, key);
+    const release = accessOf(this.store).shared.unwritten.hold(undefined, key);
     const run = async (): Promise<void> => {
       try {
         // This also lets an enclosing batch end, whose history must keep the contents first.
@@ -364,7 +363,7 @@ export class Restorer implements FileManager {
   /** A page's outbox has one file per key, so a loser returns only from the members, after its winner. */
   async #restoreLoser(key: string, loser: FileDescription, wait: Wait): Promise<void> {
     const { store, members, page, closed } = this;
-    const release = hostOf(store).context?.unwritten.hold(undefined, key);
+    const release = accessOf(store).shared.unwritten.hold(undefined, key);
     try {
       await page?.uploader.emptied(key, wait.signal, () => {});
       wait.signal.throwIfAborted();
@@ -391,7 +390,7 @@ export class Restorer implements FileManager {
       // The upload may have finished in the meantime.
       const isOwn = ({ file }: FileDescription): boolean => pending.includes(file) || files.includes(file);
       if (descriptionsAmong(store.register(key).conflicts()).some(isOwn) && !wait.signal.aborted) {
-        const [host, path] = [hostOf(store), typed(keyPrefix(key), 'register')];
+        const [host, path] = [accessOf(store), typed(keyPrefix(key), 'register')];
         await unrecorded(sourceOf(store), () => host.write([removalOfFiles(path, host.entries(path), isOwn)]));
       }
     }

@@ -10,7 +10,6 @@
  * src/browser/leader/file-returns.ts decides when to call. This file is loaded on demand, also without `hearsay/files`.
  */
 import { hasCode } from '../../../crdts/errors/error.ts';
-import type { FilesFeature } from '../../api/store/features/feature.ts';
 import type { SpaceApi } from '../../api/store/space/space-api.ts';
 import { Cache } from './cache.ts';
 import { Members, type Wait } from './members.ts';
@@ -18,6 +17,7 @@ import { type ListedFile, listedFile, missingAmong } from './missing.ts';
 import { Outbox } from './outbox.ts';
 import { databaseNameOf, HASH_LIST, nameOf, PageDatabase } from './page-database.ts';
 import { idOf, sendChunks } from './upload.ts';
+import type { FileAccess } from '../../api/access/features.ts';
 
 /** How long to keep trying without progress, and to wait for the members to get this leaf's records. */
 const WAIT_MS = 10_000;
@@ -29,7 +29,7 @@ const WAIT_MS = 10_000;
 export async function returnFiles(
   name: string,
   store: SpaceApi,
-  files: FilesFeature,
+  files: FileAccess,
   signal: AbortSignal,
 ): Promise<boolean> {
   const database = new PageDatabase(name);

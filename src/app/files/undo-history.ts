@@ -4,13 +4,13 @@
  */
 import type { AppStore } from '../../api/store/app-store.ts';
 import type { Write } from '../../runtime/node/write.ts';
-import { checkedHostOf, sourceOf } from '../live/source.ts';
+import { sourceOf } from '../live/source.ts';
 import { UndoHistory, type UndoOptions } from '../live/undo/undo.ts';
 import { restorerOf } from './restorer.ts';
 
 /** Starts recording the writes to `store`, which may be a view or a session. Throws `InvalidOption`. */
 export const undoHistory = (store: AppStore<Write>, options: UndoOptions = {}): UndoHistory =>
   new UndoHistory(store, options, () => {
-    const access = checkedHostOf(store).context?.features.files;
+    const access = sourceOf(store).shared.files;
     if (access !== undefined) restorerOf(sourceOf(store).store, access);
   });

@@ -18,11 +18,11 @@ import {
   REQUESTS_MAX,
 } from '../../core/protocol/files.ts';
 import type { Level } from '../../core/protocol/terms.ts';
-import type { AskMember } from '../../api/store/features/feature.ts';
 import type { SpaceApi } from '../../api/store/space/space-api.ts';
 import { BLOCK_CHUNKS, blockCountOf, blockOf, chunksOf, type Contents, type Hasher, sizeOf } from './blocks.ts';
 import type { Members, Wait } from './members.ts';
 import { throughStalls } from '../../platform/system/stalled-waits.ts';
+import type { AskMember } from '../../api/access/features.ts';
 
 /** The interval between polls for a pending description, and the number of polls between requests to the member. */
 const POLL_MS = 10;

@@ -15,8 +15,7 @@
  * Progress is measured against the dots that were missing when the wait began. So a long catch-up keeps the view
  * waiting, but traffic that keeps adding causal context does not.
  */
-import type { Clock } from '../../../crdts/causality/clock.ts';
-import type { Engine } from '../../../crdts/engine/engine.ts';
+import type { Knowledge, StoreClock } from '../../api/access/replica.ts';
 
 /**
  * A wait ends after a period of this length without progress. Less: a slow connection shows half a batch more often.
@@ -24,19 +23,17 @@ import type { Engine } from '../../../crdts/engine/engine.ts';
  */
 export const WAIT_MS = 2_000;
 
-export type Knowledge = Pick<Engine, 'clock' | 'causalContext' | 'hasCausalContext' | 'isWidened'>;
-
 interface Period {
   readonly endMs: number;
   /** The dots that were missing at its start. */
-  readonly dots: Clock;
+  readonly dots: StoreClock;
   readonly isAfterProgress: boolean;
 }
 
 export class CauseWait {
   #isLoading = false;
   #period: Period | null = null;
-  #abandoned: Clock | null = null;
+  #abandoned: StoreClock | null = null;
 
   get isLoading(): boolean {
     return this.#isLoading;

@@ -17,14 +17,15 @@
  * Limitation: the view waits as a whole. One record that lacks a cause also delays unrelated ones.
  */
 import type { Actor } from '../../../crdts/causality/dot.ts';
-import type { Edit } from '../../../crdts/engine/engine.ts';
 import { isRemovedWith, removalOf } from '../../../crdts/handles/host.ts';
 import { endOfPrefix, type Path, SYSTEM, typeOf } from '../../../crdts/encoding/path.ts';
 import { type Entry, ofKind } from '../../../crdts/records/record.ts';
 import { SortedMap } from '../../../crdts/ordered/sorted-map.ts';
 import { counterValue } from '../../../crdts/types/counter.ts';
 import { isProvisional } from '../../api/store/space/provisional.ts';
-import { CauseWait, type Knowledge } from './cause-wait.ts';
+import { CauseWait } from './cause-wait.ts';
+import type { Knowledge } from '../../api/access/replica.ts';
+import type { Edit } from '../../../crdts/records/records.ts';
 
 /** The memory limit for images. Above it, the view shows the store as it is, and is loading until that is whole. */
 export const IMAGE_BYTES_MAX = 32 * 2 ** 20;

@@ -14,9 +14,8 @@ import { crc32 } from '../../../crdts/encoding/crc32.ts';
 import { hasCode } from '../../../crdts/errors/error.ts';
 import { ID } from '../../../crdts/rows/row-layout.ts';
 import type { SpaceApi } from '../../api/store/space/space-api.ts';
-import { savedIdentity } from '../../core/cluster/identity.ts';
 import { digits } from '../../core/cluster/notices.ts';
-import { hostOf } from '../../../crdts/handles/host-owner.ts';
+import { accessOf } from '../../api/access/space.ts';
 
 const RANDOM_DIGITS = 24;
 const CHECKSUM_DIGITS = 8;
@@ -58,8 +57,4 @@ function isRow(store: SpaceApi, key: string): boolean {
   }
 }
 
-/** A follower tab has no identity, so this reads the stored one. */
-function nodeOf(store: SpaceApi): string | undefined {
-  const engine = hostOf(store).context?.observed?.engine;
-  return engine && savedIdentity(engine.store)?.node;
-}
+const nodeOf = (store: SpaceApi): string | undefined => accessOf(store).shared.replica?.node;

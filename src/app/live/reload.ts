@@ -4,7 +4,7 @@
  */
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { Store } from '../../api/store/store.ts';
-import { hostOf } from '../../../crdts/handles/host-owner.ts';
+import { accessOf } from '../../api/access/space.ts';
 
 /** The longest wait for the new worker. Requests to a host that is out of reach can hang. The download continues afterwards. */
 const UPDATE_MS = 30_000;
@@ -34,7 +34,7 @@ export async function reloadApp(store: Store): Promise<void> {
 
 async function flushAllSpaces(store: Store): Promise<void> {
   await store.flush();
-  const flushTab = hostOf(store).context?.flushTab;
+  const { flushTab } = accessOf(store).shared;
   if (flushTab === undefined) return;
   const endMs = performance.now() + UNWRITTEN_MS;
   for (let count = await flushTab(); count > 0; count = await flushTab()) {

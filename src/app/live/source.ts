@@ -13,29 +13,22 @@
  * In a follower tab, the store reads from a *mirror*, which applies each of the leader's commits as one *frame*
  * (src/browser/follower/mirror.ts).
  */
-import type { Edit, Engine } from '../../../crdts/engine/engine.ts';
-import { HearsayError } from '../../../crdts/errors/error.ts';
 import { endOfPrefix, keyRange, type Path } from '../../../crdts/encoding/path.ts';
 import { type Entry, expiryOf } from '../../../crdts/records/record.ts';
 import type { RowRecords } from '../../../crdts/rows/row-access.ts';
 import { isSummary } from '../../../crdts/types/counter.ts';
 import type { Write } from '../../runtime/node/write.ts';
-import { UNSYNCED_KEY } from '../../core/cluster/identity.ts';
-import { isEvictionPending } from '../../core/replica/leaves/saved-holding.ts';
 import { provideLive } from '../../api/store/features/imported.ts';
-import { notAStore } from '../../platform/system/checks.ts';
-import type { Observed, Observer, SpaceContext } from '../../api/store/space/context.ts';
 import type { SpaceApi } from '../../api/store/space/space-api.ts';
-import type { WritingHost } from '../../api/store/space/store-host.ts';
 import { idle, type Timer } from '../../platform/system/timers.ts';
 import { ConsistentView, type Records } from './consistent-view.ts';
 import { ExpiredKeys } from './expired-keys.ts';
 import { reportErrors } from './live.ts';
-import { hook } from './record-hooks.ts';
 import { keepDotsOfSummary } from './undo/counters.ts';
 import { awaitsFirstSync, awaitsToken } from './first-sync.ts';
-import { type HostOwner, hostOf } from '../../../crdts/handles/host-owner.ts';
-import type { AppStore } from '../../api/store/app-store.ts';
+import { accessOf, type SharedSpace, type SpaceAccess, type Subscriber } from '../../api/access/space.ts';
+import type { ReplicaReader } from '../../api/access/replica.ts';
+import type { Edit } from '../../../crdts/records/records.ts';
 
 /** `paths` may have repeats, and is null if any path may have changed. It is empty if only `isLoading` or `isSettled` has. */
 export type StepListener = (paths: readonly Path[] | null) => void;
@@ -52,30 +45,27 @@ const BYPASSED_MAX = 10_000;
 
 const NO_PATHS: readonly Path[] = [];
 
-/** Returns the source of a store, or of one of its views or handles. Throws `InvalidOption` for anything else. */
+const sources = new WeakMap<SharedSpace, Source>();
+
+/** Returns the source of a store, or of one of its views or handles. Throws like `accessOf`. */
 export function sourceOf(owner: object): Source {
-  // An app may pass anything, so the result is checked. The handles of an expiring key have a host of their own (crdts/deadlines/deadline-host.ts).
-  type Found = (WritingHost & { plainHost?: WritingHost }) | undefined;
-  const host = hostOf((owner ?? {}) as HostOwner<Found>);
-  const context: SpaceContext | undefined = (host?.plainHost ?? host)?.context;
-  if (context?.space === undefined) throw notAStore(owner, 'one of its views or handles');
-  return (context.observer ??= new Source(context.space as SpaceApi)) as Source;
+  const { shared } = accessOf(owner);
+  return sources.get(shared) ?? new Source(shared.api as SpaceApi);
 }
 
-/** Like `hostOf`, for an `AppStore` that an app has passed, whose type says little about its host. Throws like `sourceOf`. */
-export function checkedHostOf(store: AppStore): WritingHost {
-  sourceOf(store);
-  return hostOf(store) as WritingHost;
-}
+/** Returns undefined in a space that no program has used. */
+export const sourceIn = (shared: SharedSpace): Source | undefined => sources.get(shared);
 
 // A store that this copy of hearsay opens from now on gets its source at once. A source that begins only at its first
 // use has no images (consistent-view.ts) of the records that arrived before it, and could show half of a batch.
 provideLive({ attach: sourceOf });
 
-export class Source implements Observer {
+export class Source implements Subscriber {
   readonly store: SpaceApi;
+  /** That of `store`. Unlike the source, it reads the store as it is. */
+  readonly access: SpaceAccess;
+  readonly shared: SharedSpace;
   readonly isLeaf: boolean;
-  readonly #host: WritingHost;
   readonly #view: ConsistentView;
   readonly #expiredKeys: ExpiredKeys;
   readonly #stepListeners = new Set<StepListener>();
@@ -83,10 +73,7 @@ export class Source implements Observer {
   readonly #moveListeners = new Set<() => void>();
   /** The records that the running write has touched, if a listener needs them. Null outside a write. */
   #before: Map<Path, readonly Entry[]> | null = null;
-  /** The keys that the view is hooked to. They are replaced when the store moves or a mirror is reloaded. */
-  #hooked: { readonly keys: object; readonly unhook: () => void } | undefined;
   #state: 'open' | 'failed' | 'closed' = 'open';
-  #isReadOnly = false;
   #touched: Path[] | null = null;
   #isMidEviction = false;
   /** At the last step, this copy of a space had never synced. */
@@ -109,32 +96,31 @@ export class Source implements Observer {
 
   constructor(store: SpaceApi) {
     this.store = store;
-    this.#host = hostOf(store);
-    this.#view = new ConsistentView(this.#host);
-    this.#expiredKeys = new ExpiredKeys(this.#host, () => this.#engine.mayHaveDeadlines);
+    this.access = accessOf(store);
+    this.shared = this.access.shared;
+    this.#view = new ConsistentView(this.access);
+    this.#expiredKeys = new ExpiredKeys(this.access, () => this.#replica.mayHaveDeadlines);
     store.on('closing', () => this.#close());
     store.on('caughtUp', () => this.#advance(this.#view.hasUnreported));
     const { state, leaf } = store.status();
     this.isLeaf = leaf !== undefined;
-    if (state !== 'open') this.#state = state === 'failed' ? 'failed' : 'closed';
-    else {
-      if (this.#isEmpty) this.#firstDataMs = performance.now();
-      this.#rehook();
-      this.#advance(true);
-    }
+    this.#state = state === 'open' || state === 'failed' ? state : 'closed';
+    sources.set(this.shared, this);
+    this.shared.subscribe(this);
+    if (state === 'failed') this.#view.reset();
+    if (state !== 'open') return;
+    if (this.#isEmpty) this.#firstDataMs = performance.now();
+    this.#advance(true);
   }
 
   get #isEmpty(): boolean {
     const { start, end } = keyRange('');
-    return this.#unlessFailed(() => this.#host.scan(start, end)[Symbol.iterator]().next().done) === true;
+    return this.#unlessFailed(() => this.access.scan(start, end)[Symbol.iterator]().next().done) === true;
   }
 
-  get #observed(): Observed {
-    return this.#host.context?.observed as Observed;
-  }
-
-  get #engine(): Engine {
-    return this.#observed.engine;
+  /** Only a destroyed store has none, and its source is closed. */
+  get #replica(): ReplicaReader {
+    return this.shared.replica as ReplicaReader;
   }
 
   /** True while the data may be incomplete, as during a first sync. */
@@ -147,7 +133,7 @@ export class Source implements Observer {
     const isSettled =
       this.#state === 'open' &&
       !(this.#view.hasUnreported || this.#isMidEviction || this.#isMirrorBusy) &&
-      !(this.#engine.hasCausalContext || this.#observed.isDoubtful === true);
+      !(this.#replica.hasCausalContext || this.#replica.isDoubtful);
     // The caller waits for a step, even if the store is settled again before anything has changed.
     if (!isSettled) this.#wasSettled = false;
     return isSettled;
@@ -163,7 +149,7 @@ export class Source implements Observer {
   }
 
   get isDestroyed(): boolean {
-    return this.#host.context?.isDestroyed === true;
+    return this.shared.isDestroyed;
   }
 
   /** True during a local write or batch. Reads then show its edits. A step reports their paths, even if the batch fails. */
@@ -173,22 +159,22 @@ export class Source implements Observer {
 
   /** Reads a record of the view. */
   entries(path: Path): readonly Entry[] {
-    return (this.#isInRule ? this.#host : this.#view).entries(path);
+    return (this.#isInRule ? this.access : this.#view).entries(path);
   }
 
   /** Reads a range of the view, like `Host.scan`. */
   scan(start: Path, end: Path, reverse?: boolean): Records {
-    return (this.#isInRule ? this.#host : this.#view).scan(start, end, reverse);
+    return (this.#isInRule ? this.access : this.#view).scan(start, end, reverse);
   }
 
   /** Returns all records of a map if that is quick, and the view and the store agree on them. Otherwise use `scan`. */
   rowAt(map: Path): RowRecords | undefined {
-    return this.#view.hasUnreported ? undefined : this.#host.rowAt?.(map);
+    return this.#view.hasUnreported ? undefined : this.access.rowAt?.(map);
   }
 
   /** Like `rowAt`, for the first records of a range. */
   pageOfRows(start: Path, end: Path): RowRecords[] | undefined {
-    return this.#view.hasUnreported ? undefined : this.#host.pageOfRows?.(start, end);
+    return this.#view.hasUnreported ? undefined : this.access.pageOfRows?.(start, end);
   }
 
   /** The paths that the running write has touched, with repeats. It is one array for the whole write, and null outside one. */
@@ -196,14 +182,14 @@ export class Source implements Observer {
     return this.#touched;
   }
 
-  /** Yields the paths under `prefix` that the view may show differently than the engine has them, besides `touched`. */
+  /** Yields the paths under `prefix` that the view may show differently than the replica has them, besides `touched`. */
   *overlaid(prefix: Path): Generator<Path> {
     for (const [path] of this.#view.imagesUnder(prefix)) yield path;
-    for (const { path } of this.#host.unapplied ?? []) if (path.startsWith(prefix)) yield path;
+    for (const { path } of this.access.unapplied ?? []) if (path.startsWith(prefix)) yield path;
   }
 
   get #isInRule(): boolean {
-    return this.#host.context?.observed?.rules?.runner.isRunning === true;
+    return this.shared.replica?.isInRule === true;
   }
 
   /**
@@ -229,9 +215,9 @@ export class Source implements Observer {
 
   /** Calls `listener` after each local write or batch of this tab, before its step. Returns a function that stops it. */
   onWrite(listener: WriteListener): () => void {
-    // The engine has none of the running batch yet.
+    // The replica has none of the running batch yet.
     for (const path of this.#touched ?? [])
-      if (this.#before?.has(path) === false) this.#before.set(path, this.#engine.read(path).entries);
+      if (this.#before?.has(path) === false) this.#before.set(path, this.#replica.read(path).entries);
     this.#writeListeners.add(listener);
     return () => void this.#writeListeners.delete(listener);
   }
@@ -241,21 +227,9 @@ export class Source implements Observer {
     this.#moveListeners.add(listener);
   }
 
-  /** Runs the app's code while the store is in the middle of its own work. Writes throw meanwhile. */
-  withoutWrites(run: () => void): void {
-    const wasReadOnly = this.#isReadOnly;
-    this.#isReadOnly = true;
-    try {
-      run();
-    } finally {
-      this.#isReadOnly = wasReadOnly;
-    }
-  }
-
   // ---------------------------------------------------------------- called by the store
 
   aroundWrite(what: readonly Edit[] | Path | null, run: () => Write): Write {
-    if (this.#isReadOnly) throw new HearsayError('StorageReadOnly', 'A validator must not write to the store.');
     const isOutermost = this.#before === null;
     const before = (this.#before ??= new Map<Path, readonly Entry[]>());
     const touched = (this.#touched ??= []);
@@ -285,7 +259,7 @@ export class Source implements Observer {
 
   #note(what: readonly Edit[] | Path, before: Map<Path, readonly Entry[]>, touched: Path[]): void {
     if (typeof what === 'string') {
-      for (const [path, entries] of this.#host.scan(what, endOfPrefix(what))) {
+      for (const [path, entries] of this.access.scan(what, endOfPrefix(what))) {
         touched.push(path);
         if (!before.has(path)) before.set(path, entries);
         this.#noteReplaced(path, before);
@@ -296,17 +270,17 @@ export class Source implements Observer {
       touched.push(path);
       // A step needs only the paths.
       if (this.#writeListeners.size === 0) continue;
-      if (!before.has(path)) before.set(path, this.#host.entries(path));
+      if (!before.has(path)) before.set(path, this.access.entries(path));
       if (!isOwnOnly) this.#noteReplaced(path, before);
     }
   }
 
   #noteReplaced(path: Path, before: Map<Path, readonly Entry[]>): void {
     const entries = this.#writeListeners.size > 0 ? before.get(path) : undefined;
-    if (entries?.some(isSummary)) before.set(path, keepDotsOfSummary(entries, this.#engine.read(path)));
+    if (entries?.some(isSummary)) before.set(path, keepDotsOfSummary(entries, this.#replica.read(path)));
   }
 
-  pathsChanged(paths: readonly Path[] | null): void {
+  pathsChanged(paths: readonly Path[] | null, isReplaced: boolean): void {
     if (this.#state === 'closed') return;
     this.#isMirrorBusy = false;
     if (paths === null) {
@@ -315,10 +289,7 @@ export class Source implements Observer {
       // A failed store has lost the writes that were not durable.
       if (this.#state === 'failed') this.#view.reset();
     }
-    if (this.#hooked?.keys !== this.#engine.store) {
-      this.#rehook();
-      this.#view.reset();
-    }
+    if (isReplaced) this.#view.reset();
     this.#schedule();
     // A follower tab learns of an upload from a frame that changes no record.
     this.moved();
@@ -337,31 +308,26 @@ export class Source implements Observer {
 
   destroyed(): void {
     this.#close();
-    this.#hooked = undefined;
     this.#unreported = [];
     this.#view.reset();
     for (const listener of [...this.#stepListeners]) reportErrors(() => listener(null));
   }
 
-  #rehook(): void {
-    this.#hooked?.unhook();
-    const engine = this.#engine;
-    const unhook = hook(engine, {
-      changing: (path, isPrefix) => {
-        const isUnseen = this.#view.wait.isLoading && this.#stepListeners.size === 0;
-        if (!this.isWriting && !isUnseen) this.#view.changing(path, isPrefix);
-        if (!this.isWriting) this.#unlessFailed(() => this.#expiredKeys.note(path));
-        if (this.#sinceRule !== undefined && this.#sinceRule.size < BYPASSED_MAX) this.#sinceRule.add(path);
-      },
-      loading: () => {
-        this.#isMirrorBusy = true;
-        // A follower rebuilds its overlay of pending writes at the first read after a change
-        // (src/browser/follower/overlay.ts). In the middle of a frame, the mirror reports writes as applied whose
-        // records it still lacks. So read before the frame.
-        this.#host.entries('');
-      },
-    });
-    this.#hooked = { keys: engine.store, unhook };
+  changing(path: Path, isPrefix?: boolean): void {
+    if (this.#state === 'closed') return;
+    const isUnseen = this.#view.wait.isLoading && this.#stepListeners.size === 0;
+    if (!this.isWriting && !isUnseen) this.#view.changing(path, isPrefix);
+    if (!this.isWriting) this.#unlessFailed(() => this.#expiredKeys.note(path));
+    if (this.#sinceRule !== undefined && this.#sinceRule.size < BYPASSED_MAX) this.#sinceRule.add(path);
+  }
+
+  loading(): void {
+    if (this.#state === 'closed') return;
+    this.#isMirrorBusy = true;
+    // A follower rebuilds its overlay of pending writes at the first read after a change
+    // (src/browser/follower/overlay.ts). In the middle of a frame, the mirror reports writes as applied whose
+    // records it still lacks. So read before the frame.
+    this.access.entries('');
   }
 
   // ---------------------------------------------------------------- steps
@@ -378,16 +344,16 @@ export class Source implements Observer {
   /** Takes a step if anything has changed. With `mustShow`, nothing stays held back. */
   #advance(mustShow: boolean): void {
     if (this.#state === 'closed' || (this.#isMirrorBusy && !mustShow)) return;
-    const engine = this.#engine;
+    const replica = this.#replica;
     const nowMs = performance.now();
     const isFirst = this.#firstDataMs !== undefined;
-    this.#isMidEviction = this.#unlessFailed(() => isEvictionPending(engine)) ?? false;
+    this.#isMidEviction = this.#unlessFailed(() => replica.isEvicting) ?? false;
     const wasUnsynced = this.#isUnsynced;
-    this.#isUnsynced = this.isLeaf && this.#unlessFailed(() => engine.store.get(UNSYNCED_KEY)) !== undefined;
+    this.#isUnsynced = this.isLeaf && this.#unlessFailed(() => replica.isUnsynced) === true;
     // The status is about to report `hasSynced`, so the data of that sync must show.
     const hasJustSynced = wasUnsynced && !this.#isUnsynced && this.#view.hasUnreported;
     const shown = this.#view.takeStep(
-      engine,
+      replica,
       this.#isMidEviction,
       mustShow || isFirst || hasJustSynced || this.#state === 'failed',
       nowMs,
@@ -421,7 +387,7 @@ export class Source implements Observer {
     const status = this.store.status();
     if (awaitsToken(status)) this.#firstDataMs = nowMs;
     // The data may be on the device already, so the state of the connection does not matter.
-    if (status.failure === null && this.#host.context?.isBehindLeader?.()) return true;
+    if (status.failure === null && this.shared.isBehindLeader) return true;
     return awaitsFirstSync(status, nowMs - (this.#firstDataMs ?? 0));
   }
 
@@ -453,7 +419,7 @@ export class Source implements Observer {
     const afterMs = this.#expiredMs;
     const nowMs = (this.#expiredMs = Date.now());
     if (nowMs > afterMs && this.#stepListeners.size > 0) {
-      const expired = this.#unlessFailed(() => this.#engine.expired(nowMs, EXPIRED_MAX, afterMs)) ?? [];
+      const expired = this.#unlessFailed(() => this.#replica.expired(nowMs, EXPIRED_MAX, afterMs)) ?? [];
       for (const [path, image] of this.#view.images) {
         const expires = expiryOf(image);
         if (expires > afterMs && expires <= nowMs) expired.push(path);
@@ -465,7 +431,6 @@ export class Source implements Observer {
 
   #close(): void {
     this.#state = 'closed';
-    this.#hooked?.unhook();
     this.#setTimer();
   }
 }

@@ -5,8 +5,8 @@
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { Space } from '../../api/store/space/space-api.ts';
 import { type Live, LiveValue } from './live.ts';
-import { hostOf } from '../../../crdts/handles/host-owner.ts';
 import { type LiveStatus, liveStatus } from './status.ts';
+import { accessOf } from '../../api/access/space.ts';
 
 export interface MissingSpace {
   readonly name: string;
@@ -65,7 +65,7 @@ function stateOf(space: Space, status: Live<LiveStatus>): SpaceState {
   const { name } = space;
   try {
     // Any read throws once the handle is closed or the copy has ended.
-    hostOf(space).entries('');
+    accessOf(space).entries('');
   } catch (error) {
     return failedSpace(name, error as Error);
   }

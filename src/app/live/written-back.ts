@@ -9,16 +9,15 @@
  * *description* is the value of its register (src/core/protocol/files.ts).
  */
 import { digits } from '../../core/cluster/notices.ts';
-import { type LocalItems, LocalState } from '../../api/store/space/local-state.ts';
-import { type Refusals, refusalsOf } from '../../api/store/space/refusals.ts';
 import type { SpaceApi } from '../../api/store/space/space-api.ts';
-import { hostOf } from '../../../crdts/handles/host-owner.ts';
+import type { LocalItems, Refusals, LocalState } from '../../api/access/local.ts';
+import { accessOf } from '../../api/access/space.ts';
 
 /** `atMs` is the wall clock time of the undo. */
 export type WrittenBack = Omit<LocalItems['file'], 'name'>;
 
-const refusalsIn = (store: SpaceApi): Refusals => refusalsOf(hostOf(store).context);
-const stateOf = (store: SpaceApi): LocalState<'file'> => new LocalState(refusalsIn(store), 'file');
+const refusalsIn = (store: SpaceApi): Refusals => accessOf(store).shared.refusals;
+const stateOf = (store: SpaceApi): LocalState<'file'> => accessOf(store).shared.localState('file');
 const itemOf = (file: WrittenBack): LocalItems['file'] => ({ ...file, name: file.description.file });
 
 /** Call before the write, so that the description is never durable alone. */

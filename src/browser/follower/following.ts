@@ -29,14 +29,12 @@ import type { Lists } from '../../../crdts/lists/list-counts.ts';
 import type { Path } from '../../../crdts/encoding/path.ts';
 import type { Entry } from '../../../crdts/records/record.ts';
 import { soon } from '../../platform/system/timers.ts';
-import { checkHandleOptions } from '../../platform/system/checks.ts';
 import { PENDING_BYTES_MAX } from '../../runtime/node/limits.ts';
 import type { Write } from '../../runtime/node/write.ts';
 import { requiredCount } from '../../core/quorum/levels.ts';
 import { Drafting } from '../../api/store/space/drafting.ts';
 import type { SpaceContext } from '../../api/store/space/context.ts';
 import type { ResolvedWriteOptions } from '../../api/types/hosts.ts';
-import type { WritingHost } from '../../api/store/space/store-host.ts';
 import { renamed, rangesOf, type UndoLineage } from '../../api/store/space/undo-lineage.ts';
 import { batchNumberOf, isProvisional, provisionalDot } from '../../api/store/space/provisional.ts';
 import { intentOf } from '../forwarded-writes/intent.ts';
@@ -46,10 +44,10 @@ import { earlierOf } from '../forwarded-writes/results.ts';
 import { LISTED_REMOVALS_MAX, shownAt, shownUnder } from '../forwarded-writes/shown.ts';
 import type { Successor, Kept } from '../leader/own-writes.ts';
 import type { Done, FromLeader, ForwardedWrite, ToLeader } from '../tabs/tabs.ts';
-import { positions } from '../../api/writes/positions.ts';
 import { fail, type OpenWrite, AwaitedWrites } from './awaited-writes.ts';
 import { type OverlaidWrite, Overlay, type Source } from './overlay.ts';
 import { PendingCalls } from './pending-calls.ts';
+import type { TabWriter } from '../store/moving-host.ts';
 
 /** A write of this tab that the leader has not answered. */
 interface Pending extends OverlaidWrite {
@@ -61,7 +59,8 @@ interface Pending extends OverlaidWrite {
   onLineageStored?: () => void;
 }
 
-export class Following implements WritingHost, Successor {
+export class Following implements TabWriter, Successor {
+  readonly records: TabWriter['records'] = this;
   /** This tab's random name. The leader keeps the tab's progress mark under it. */
   readonly #tab: string;
   /** Posts a message to whichever tab leads. The message is lost if no tab does. */
@@ -193,13 +192,6 @@ export class Following implements WritingHost, Successor {
   get lists(): Lists | undefined {
     return (this.#drafting.draft ?? this.#overlay.seen).lists;
   }
-
-  nowMs(): number {
-    return Date.now();
-  }
-
-  readonly check = checkHandleOptions;
-  readonly positions = positions;
 
   // ---------------------------------------------------------------- writing
 

@@ -20,7 +20,6 @@ import { HearsayError } from '../../../crdts/errors/error.ts';
 import { isPresent, removalOf, removalsUnder } from '../../../crdts/handles/handles.ts';
 import { type Path, SYSTEM, typeOf } from '../../../crdts/encoding/path.ts';
 import { type Entry, NO_BYTES, TOMBSTONE } from '../../../crdts/records/record.ts';
-import { SLICE_RECORDS } from '../../core/replica/data/removals.ts';
 import { FINAL, putWithheld } from '../../core/replica/outcomes/withholding.ts';
 import type { Marks } from '../../platform/storage/indexeddb/rolling-log.ts';
 import type { Node } from '../../runtime/node/node.ts';
@@ -47,6 +46,7 @@ import { chainOf } from '../../../crdts/types/counter.ts';
 import { BATCH_OPERATIONS_MAX } from '../../runtime/node/limits.ts';
 import { Cancelled } from './cancelled.ts';
 import { shortageOf } from './shares.ts';
+import { SLICE_RECORDS } from '../../../crdts/handles/host.ts';
 
 /**
  * Maximum number of tabs whose progress marks are kept. A tab that closes normally removes its mark. Each mark adds

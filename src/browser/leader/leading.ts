@@ -12,7 +12,6 @@ import type { IndexedDbStorage } from '../../platform/storage/indexeddb/indexedd
 import type { StoreId } from '../../platform/storage/indexeddb/indexeddb-frames.ts';
 import type { Frame } from '../../platform/storage/indexeddb/rolling-log.ts';
 import type { Node } from '../../runtime/node/node.ts';
-import type { StoredRefusal } from '../../core/replica/outcomes/stored-refusals.ts';
 import type { Store } from '../../api/store/store.ts';
 import type { SpaceApi } from '../../api/store/space/space-api.ts';
 import type { SyncedOptions } from '../../api/store/space/calls.ts';
@@ -37,6 +36,7 @@ import {
 } from '../tabs/tabs.ts';
 import { leavePartingTime, takePartingTime } from '../status/parting-time.ts';
 import { unlessStalled } from '../../platform/storage/stall.ts';
+import type { StoredRefusal } from '../../core/cluster/notices.ts';
 
 /**
  * The stored name of the mark that has the wall clock time at which a member was last connected. Marks whose names

@@ -10,10 +10,7 @@
  */
 import type { Edit, Engine } from '../../../crdts/engine/engine.ts';
 import type { HearsayError } from '../../../crdts/errors/error.ts';
-import type { Lists } from '../../../crdts/lists/list-counts.ts';
 import type { Path } from '../../../crdts/encoding/path.ts';
-import type { Entry } from '../../../crdts/records/record.ts';
-import { checkHandleOptions } from '../../platform/system/checks.ts';
 import { Commit } from '../../runtime/node/group-commit.ts';
 import { type Receipt, Write } from '../../runtime/node/write.ts';
 import type { ResolvedWriteOptions } from '../../api/types/hosts.ts';
@@ -21,7 +18,7 @@ import type { WritingHost } from '../../api/store/space/store-host.ts';
 import { LISTED_REMOVALS_MAX, shownAt, shownUnder } from '../forwarded-writes/shown.ts';
 import { isOfRole, type Shown } from '../tabs/tabs.ts';
 import { Skipped } from '../../api/store/space/relied-on.ts';
-import { positions } from '../../api/writes/positions.ts';
+import type { TabWriter } from '../store/moving-host.ts';
 
 /** A write that another tab may have to apply. */
 export interface Kept {
@@ -42,7 +39,7 @@ export interface Successor {
   standIn(kept: Kept): Write;
 }
 
-export class OwnWrites implements WritingHost {
+export class OwnWrites implements TabWriter {
   readonly #host: WritingHost;
   readonly #writeOptions: ResolvedWriteOptions;
   readonly #nextNumber: () => number;
@@ -73,28 +70,9 @@ export class OwnWrites implements WritingHost {
     this.#nextNumber = nextNumber;
   }
 
-  entries(path: Path): readonly Entry[] {
-    return this.#host.entries(path);
+  get records(): TabWriter['records'] {
+    return this.#host;
   }
-
-  scan(start: Path, end: Path, reverse?: boolean): Iterable<readonly [Path, readonly Entry[]]> {
-    return this.#host.scan(start, end, reverse);
-  }
-
-  get revision(): object | undefined {
-    return this.#host.revision;
-  }
-
-  get lists(): Lists | undefined {
-    return this.#host.lists;
-  }
-
-  nowMs(): number {
-    return Date.now();
-  }
-
-  readonly check = checkHandleOptions;
-  readonly positions = positions;
 
   // ---------------------------------------------------------------- writing
 
@@ -109,7 +87,7 @@ export class OwnWrites implements WritingHost {
   }
 
   removeUnder(prefix: Path, writeOptions?: ResolvedWriteOptions): Write {
-    if (this.#composing !== null) return this.write(this.#skipped.removalsUnder(this, prefix), writeOptions);
+    if (this.#composing !== null) return this.write(this.#skipped.removalsUnder(this.#host, prefix), writeOptions);
     return this.#keep({ removeUnder: prefix }, writeOptions, () => this.#host.removeUnder(prefix, writeOptions));
   }
 

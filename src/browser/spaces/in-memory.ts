@@ -3,10 +3,10 @@ import type { DeviceHome } from '../../api/store/device/connected-space.ts';
 import { type LeafSpaces, leafSpaces } from '../../api/store/device/leaf-spaces.ts';
 import { memorySpaces } from '../../api/store/device/memory-spaces.ts';
 import { shareDial } from '../../api/store/device/shared-dial.ts';
-import type { LeafDial } from '../../api/store/features/feature.ts';
 import { leafFiles } from '../../api/store/features/leaf-files.ts';
 import { sha256 } from '../../platform/auth/sha256.ts';
 import type { FeaturesOf, SpacesHome } from './spaces-of-tab.ts';
+import type { LeafDial } from '../../api/access/features.ts';
 
 /** Throws `StorageClosed`. */
 export function spacesInMemory({ network, ...home }: SpacesHome, dial: LeafDial, featuresOf: FeaturesOf): LeafSpaces {

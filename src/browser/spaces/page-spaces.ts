@@ -9,7 +9,6 @@
  */
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import { shareDial } from '../../api/store/device/shared-dial.ts';
-import type { LeafDial } from '../../api/store/features/feature.ts';
 import { SpaceHandle } from '../../api/store/features/space-handle.ts';
 import type { Space } from '../../api/store/space/space-api.ts';
 import type { Device } from '../../api/types/device.ts';
@@ -31,6 +30,7 @@ import type { TabCopy } from './tab-copy.ts';
 import { flushUnlessStalled } from '../storage/stalled-flush.ts';
 import type { SpaceWork, TabWork } from '../status/tab-work.ts';
 import { StallLimit } from '../storage/stall-limit.ts';
+import type { LeafDial } from '../../api/access/features.ts';
 
 /** The leader may be of another release, so the names, arguments and answers of these methods must not change. */
 type Method = 'open' | 'keep' | 'list' | 'keepUpToDate' | 'drop' | 'saved';

@@ -5,7 +5,7 @@
  * *term* is one period in which a tab leads the store (leader-term.ts).
  */
 import type { DeviceHome } from '../../api/store/device/connected-space.ts';
-import type { LeafDial, SpaceFeatures } from '../../api/store/features/feature.ts';
+import type { SpaceFeatures } from '../../api/store/features/feature.ts';
 import { LEAF_SPACES } from '../../api/store/features/refusing.ts';
 import type { SpaceContext } from '../../api/store/space/context.ts';
 import type { SpacesFeature } from '../../api/store/store.ts';
@@ -15,6 +15,7 @@ import type { WaitOptions } from '../../platform/system/waiters.ts';
 import type { Network } from '../../runtime/mesh/network.ts';
 import type { ReturnPass } from '../leader/file-returns.ts';
 import type { SpaceWork } from '../status/tab-work.ts';
+import type { LeafDial } from '../../api/access/features.ts';
 
 /**
  * A stored key. It is present once the app has used `space` or `device`. Each later leader then loads the code by

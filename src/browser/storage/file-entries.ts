@@ -1,6 +1,6 @@
 /** Reads the tables of a page's files (src/app/files/page-database.ts) without `hearsay/files`. It creates no database. */
-import type { OutboxReader } from '../../api/store/features/feature.ts';
 import { answered, denied } from '../../platform/storage/indexeddb/indexeddb-frames.ts';
+import type { OutboxReader } from '../../api/access/features.ts';
 
 export const filesOf = (name: string): string => `hearsay files: ${name}`;
 

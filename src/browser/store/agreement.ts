@@ -12,10 +12,11 @@ import type { ViewStorage } from '../../runtime/coordination/leaf/views.ts';
 import { answered } from '../../platform/storage/indexeddb/indexeddb-frames.ts';
 import { removeUnlessStoreExists } from '../../platform/storage/indexeddb/side-database.ts';
 import { callsThrough, refuseInBatch } from '../../api/store/features/coordinating.ts';
-import type { AgreementCalls, LeafDial } from '../../api/store/features/feature.ts';
+import type { AgreementCalls } from '../../api/store/features/feature.ts';
 import type { SpaceContext } from '../../api/store/space/context.ts';
 import type { Store } from '../../api/store/store.ts';
 import type { Coordinating } from '../../runtime/coordination/coordination.ts';
+import type { LeafDial } from '../../api/access/features.ts';
 
 const TABLE = 'views';
 

@@ -14,10 +14,19 @@ import type { WritingHost } from '../../api/store/space/store-host.ts';
 import type { SpaceContext } from '../../api/store/space/context.ts';
 import { positions } from '../../api/writes/positions.ts';
 import { type SpaceStocks, withShares } from '../../api/store/space/taking.ts';
+import type { SharedSpace } from '../../api/access/space.ts';
+import { SharedContext } from '../../api/store/space/shared-space.ts';
+
+/** Where a tab's writes go: into the store here (own-writes.ts), or to the leader (following.ts). */
+export interface TabWriter extends Pick<WritingHost, 'write' | 'removeUnder' | 'batch'> {
+  /** What the tab reads meanwhile. */
+  readonly records: Pick<WritingHost, 'entries' | 'scan' | 'revision' | 'lists' | 'unapplied'>;
+}
 
 export class MovingHost implements WritingHost {
   readonly context: SpaceContext;
-  current: WritingHost | undefined;
+  readonly shared: SharedSpace;
+  current: TabWriter | undefined;
   stocks: SpaceStocks | undefined;
   /** If true, writes throw `StorageClosed`. */
   isClosed = false;
@@ -31,6 +40,7 @@ export class MovingHost implements WritingHost {
 
   constructor(context: SpaceContext) {
     this.context = context;
+    this.shared = new SharedContext(context);
   }
 
   /** See `Node.addGuard`. */
@@ -38,18 +48,18 @@ export class MovingHost implements WritingHost {
     this.#guards.push(guard);
   }
 
-  get #writing(): WritingHost {
+  get #writing(): TabWriter {
     if (this.isClosed) throw storeClosed();
     for (const guard of this.#guards) guard();
     this.onWrite();
-    return this.#host;
+    return this.#writer;
   }
 
-  get #reading(): WritingHost | undefined {
-    return this.context.isDestroyed ? undefined : this.#host;
+  get #reading(): TabWriter['records'] | undefined {
+    return this.context.isDestroyed ? undefined : this.#writer.records;
   }
 
-  get #host(): WritingHost {
+  get #writer(): TabWriter {
     if (this.current === undefined) throw storeClosed();
     return this.current;
   }
@@ -63,11 +73,11 @@ export class MovingHost implements WritingHost {
   }
 
   get revision(): object | undefined {
-    return this.current?.revision;
+    return this.current?.records.revision;
   }
 
   get unapplied(): readonly Edit[] | undefined {
-    return this.current?.unapplied;
+    return this.current?.records.unapplied;
   }
 
   get lists(): Lists | undefined {

@@ -9,7 +9,6 @@
  */
 import type { HearsayError } from '../../../crdts/errors/error.ts';
 import { DURABLE } from '../../runtime/node/group-commit.ts';
-import type { WritingHost } from '../../api/store/space/store-host.ts';
 import type { Observed, Observer } from '../../api/store/space/context.ts';
 import { isEvictionPending } from '../../core/replica/leaves/saved-holding.ts';
 import { spaceTagOf } from '../../core/quorum/space-tag.ts';
@@ -18,7 +17,7 @@ import type { Following } from '../follower/following.ts';
 import { NOTHING } from '../follower/overlay.ts';
 import type { TabConfig, Term } from '../leader/leader-term.ts';
 import { Mirror, watchedIn } from '../follower/mirror.ts';
-import type { MovingHost } from '../store/moving-host.ts';
+import type { MovingHost, TabWriter } from '../store/moving-host.ts';
 import type { OwnWrites } from '../leader/own-writes.ts';
 import type { TabStatus } from '../status/tab-status.ts';
 import { isTaken } from './tabs.ts';
@@ -118,7 +117,7 @@ export class StoreLocation {
     this.#here = term;
     this.#own = own;
     this.#elsewhere = null;
-    const moved = (): void => this.#parts.host.context.observer?.moved?.();
+    const moved = (): void => this.#parts.host.context.observer?.moved();
     host.context.observer = { aroundWrite: (_, run) => run(), pathsChanged: this.#pathsChanged, moved };
     this.#parts.status.mirrorChanged(undefined);
     this.#readFrom(own, host.context.observed);
@@ -130,8 +129,8 @@ export class StoreLocation {
 
   readonly #pathsChanged: Observer['pathsChanged'] = (paths) => this.#parts.host.context.observer?.pathsChanged(paths);
 
-  #readFrom(host: WritingHost, observed: Observed | undefined): void {
-    this.#parts.host.current = host;
+  #readFrom(writer: TabWriter, observed: Observed | undefined): void {
+    this.#parts.host.current = writer;
     this.#parts.host.context.observed = observed;
     this.#pathsChanged(null);
   }

@@ -17,6 +17,7 @@ import { type Actor, type Dot, formatActor, parseActor } from '../../../crdts/ca
 import { type ParsedPath, type Path, SYSTEM } from '../../../crdts/encoding/path.ts';
 import { decodeValue, encodeValue } from '../../../crdts/types/register.ts';
 import type { Value } from '../../../crdts/encoding/value.ts';
+import { NO_BYTES } from '../../../crdts/records/record.ts';
 
 export const NOTICES: Path = `${SYSTEM}o\xfe`;
 
@@ -177,3 +178,29 @@ export function summaryOf(batches: readonly RefusedBatch[]): RefusedBatch {
   const record = { ...(last.records[0] as RefusedRecord), value: new Uint8Array(0), isDropped: true };
   return { ...last, dots, batchCount, missingCount: recordCount - 1, records: [record] };
 }
+
+/**
+ * The reason of an item that stands for a whole stored document, and has no change of its own
+ * (src/app/collections/orphans/orphan-documents.ts).
+ */
+export const ORPHAN_DOCUMENT_REASON = 'What the document belongs to was deleted, or was never saved.';
+/** The reason of an edit that was lost to a concurrent delete of its row (lost-edits.ts). */
+export const ROW_DELETED = 'The row was deleted.';
+/** The end of the reason for a write to a row that does not exist. The name of the collection comes before it. */
+export const NO_ROW_REASON = 'has no such row. It may have been deleted, or its insert may have been refused.';
+
+export interface StoredRefusal extends RefusedRecord, BatchRefusal {}
+
+/**
+ * Whether a write was not saved because its row is gone. Members, rules and leader tabs of 0.5.0 or earlier do not set
+ * the flag `lacksRow`, so without it the reason is searched for the last two texts above. Leaves of those releases
+ * search for the same texts, so the texts must not change.
+ */
+export const lacksRow = ({ lacksRow: isStated, reason }: Pick<BatchRefusal, 'lacksRow' | 'reason'>): boolean =>
+  isStated ?? (reason === ROW_DELETED || reason.includes(NO_ROW_REASON));
+
+/** A template for a stored item: a batch of one record that has no key, value or reason. */
+export const BLANK: Omit<StoredRefusal, 'id'> = {
+  ...{ key: '', fields: [], type: 'register', slot: '', element: NO_BYTES, value: NO_BYTES, isDropped: true },
+  ...{ reason: '', atMs: 0, batchSize: 1, batchCount: 1, missingCount: 0 },
+};

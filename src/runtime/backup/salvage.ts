@@ -25,8 +25,8 @@ import { Fingerprint } from '../../core/repair/fingerprint.ts';
 import { isLegible } from '../../core/inspect/corruption.ts';
 import { nameOfCorrupt } from '../../core/inspect/place.ts';
 import { isAnyOf } from './legible.ts';
-import { STAMP_KEY } from '../../core/replica/data/index-sets.ts';
 import { DEFICIT_KEY, FINGERPRINT_KEY } from '../../../crdts/engine/key-layout.ts';
+import { STAMP_KEY } from '../../core/schema/index-keys.ts';
 
 export interface Lost {
   /** The number of lost records. If `isAtLeast` is true, there may be more, because the dot index is corrupt too. */

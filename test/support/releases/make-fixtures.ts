@@ -70,7 +70,7 @@ import { writeDevice } from './device-fixture.ts';
 import { makeFeaturesFixture } from './features-fixture.ts';
 import { makeSpacesFixture } from './spaces-fixture.ts';
 import { type WireNode, World } from '../replicas/wire.ts';
-import { STAMP_KEY } from '../../../src/core/replica/data/index-sets.ts';
+import { STAMP_KEY } from '../../../src/core/schema/index-keys.ts';
 
 const BEGIN_MS = Date.UTC(2025, 9, 9, 8);
 const CLUSTER = '0c1d5e7a0c1d5e7a0c1d5e7a0c1d5e7a';

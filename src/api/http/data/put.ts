@@ -67,7 +67,7 @@ function putStock(place: Place<Writes>, { value, ttlMs }: Body): Writes {
   if (typeof ttlMs === 'number') throw invalidRequest("A stock cannot expire. Omit 'ttlMs'.");
   const [host, { path }] = [batchingHostAt(place), place.stock()];
   checkUnchanged(host, path, fromAnswer(value));
-  return host.batch(() => {}, [path]);
+  return host.batch(() => {}, { reliesOn: [path] });
 }
 
 /**

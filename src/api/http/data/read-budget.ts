@@ -33,7 +33,7 @@ export function withReadBudget(host: BatchingHost & Pick<RowHost, 'context'>): B
       return host.removeUnder!(prefix);
     },
     write: (edits) => host.write(edits),
-    batch: (compose, reliesOn) => host.batch(compose, reliesOn),
+    batch: (compose, options) => host.batch(compose, options),
     askRules: () => host.askRules(),
     nowMs: () => host.nowMs(),
     check: (options, name) => host.check?.(options, name),

@@ -97,7 +97,8 @@ export async function importingStocks(
   };
   const needsTurn = newStocks !== 'skip' && (isStocktake === true || absent().length > 0);
   const result = await (needsTurn ? inStockTurn(store, signal, work) : work());
-  if (newStocks === 'quorum') await hostOf(store.with({ w: 'quorum', signal })).batch(() => {}, stocks.map(mapOf));
+  if (newStocks === 'quorum')
+    await hostOf(store.with({ w: 'quorum', signal })).batch(() => {}, { reliesOn: stocks.map(mapOf) });
   return result;
 }
 

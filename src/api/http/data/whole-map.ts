@@ -84,16 +84,19 @@ export function putMap(place: Place<Writes>, body: Body, isMerged: boolean, { co
   const isMarked = edited === true && ID in others;
   const value = isMarked ? others : (given as Fields | readonly Value[]);
   const spared = (isRow || isMarked ? [EDITED, ORDER] : []).concat(described?.spared ?? []);
-  return host.batch(() => {
-    const wasExpiring = expires === undefined && expiresWhole(host, map);
-    assignment.map(map, value, spared);
-    for (const name of described?.emptied ?? []) assignment.remove(typed(fieldPrefix(map, name), 'register'));
-    if (described?.position !== undefined) host.write([firstPosition(map, described.position, expires ?? 0)]);
-    if (assignment.changeCount === 0) return;
-    // Otherwise the changed fields would outlive the rest of the map.
-    if (wasExpiring) new Assignment(host, { ...options, expires: 0 }).map(map, value, spared);
-    if (isRow || isMarked) host.write([turnOn(map + EDITED_SUFFIX, expires ?? 0)]);
-  }, assignment.compared);
+  return host.batch(
+    () => {
+      const wasExpiring = expires === undefined && expiresWhole(host, map);
+      assignment.map(map, value, spared);
+      for (const name of described?.emptied ?? []) assignment.remove(typed(fieldPrefix(map, name), 'register'));
+      if (described?.position !== undefined) host.write([firstPosition(map, described.position, expires ?? 0)]);
+      if (assignment.changeCount === 0) return;
+      // Otherwise the changed fields would outlive the rest of the map.
+      if (wasExpiring) new Assignment(host, { ...options, expires: 0 }).map(map, value, spared);
+      if (isRow || isMarked) host.write([turnOn(map + EDITED_SUFFIX, expires ?? 0)]);
+    },
+    { reliesOn: assignment.compared },
+  );
 }
 
 /** As after the app's `insert`, a concurrent move wins. */
@@ -209,7 +212,7 @@ export function putUnchanged(
   body: Body,
 ): { type: AskedType; written: Writes } | undefined {
   const found = unchangedAt(place, asked, body);
-  return found && { type: found.type, written: found.host.batch(() => {}, [found.thing]) };
+  return found && { type: found.type, written: found.host.batch(() => {}, { reliesOn: [found.thing] }) };
 }
 
 /** Finds the value that `putUnchanged` accepts. */

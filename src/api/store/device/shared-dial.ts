@@ -1,8 +1,8 @@
 /** Makes the named spaces of a device share their connections for files and for agreement (transport/carriers.ts). */
 import { Carriers } from '../../../platform/transport/carriers.ts';
-import type { LeafDial } from '../features/feature.ts';
 import type { SpaceContext } from '../space/context.ts';
 import type { SpaceApi } from '../space/space-api.ts';
+import type { LeafDial } from '../../access/features.ts';
 
 /** Call once per store or tab. Returns a function that makes the dial of one space. */
 export function shareDial(dial: LeafDial): (context: SpaceContext) => LeafDial {

@@ -5,21 +5,17 @@
  * A tab has its own files and agreement, which it only offers to the app. Their hooks run in the leader's space.
  *
  * Two features need no hook. Write rules are part of the replica's role, and live values attach as an `ImportedFeature`
- * (imported.ts) and become the space's `Observer` (space/context.ts).
+ * (imported.ts) and subscribe to the space (src/api/access/space.ts).
  */
 import type { Path } from '../../../../crdts/encoding/path.ts';
-import type { FileAnswer, FileRequest } from '../../../core/protocol/files.ts';
-import type { RuleIndexes } from '../../../core/replica/rules/validation/reader.ts';
-import type { KnownCollection } from '../../../core/schema/description.ts';
-import type { Connection, DialOnce } from '../../../platform/transport/contract.ts';
-import type { SealSelf } from '../../../platform/transport/seal-dialer.ts';
+import type { Connection } from '../../../platform/transport/contract.ts';
 import type { FileTransfer } from '../../../runtime/backup/file-transfer.ts';
 import type { Coordinating } from '../../../runtime/coordination/coordination.ts';
 import type { Gateway } from '../../../runtime/coordination/gateway.ts';
 import type { AgreementOperator } from '../../../runtime/coordination/operator.ts';
 import type { WaitOptions } from '../../../platform/system/waiters.ts';
-import type { ApiIndexes } from '../../types/api-indexes.ts';
 import type { SpacesStatus } from '../../types/status.ts';
+import type { FileAccess, TrashAccess } from '../../access/features.ts';
 
 export interface Feature {
   /** False keeps the space from becoming ready. */
@@ -53,38 +49,9 @@ export interface Feature {
   closed?(): Promise<void>;
 }
 
-/** Sends a request to one member. `bytes` is the hash list for `begin`, and the chunk for `write`. */
-export type AskMember = (request: FileRequest, bytes?: Uint8Array) => Promise<FileAnswer>;
-
-/** Returns a function that opens authenticated connections, with the leaf's current token. */
-export type LeafDial = (self: () => SealSelf) => Promise<DialOnce>;
-
-/** A page's outbox (src/app/files/outbox.ts), for code that must not load `hearsay/files`. */
-export interface OutboxReader {
-  /** The name of the BroadcastChannel on which tabs announce its changes. */
-  readonly channel: string;
-  /** Creates no database. */
-  read(): Promise<readonly { readonly key: string; readonly state: string; readonly isReturning?: true }[]>;
-}
-
-/** What `hearsay/files`, a separate entry point, needs from a space. */
-export interface FilesFeature extends Feature {
-  /** Members only: carries out a request on this node. */
-  readonly ask?: AskMember;
+export interface FilesFeature extends Feature, FileAccess {
   /** Members only: for the HTTP API, exports, imports and moves. */
   readonly transfer?: FileTransfer;
-  /** Leaves only: the name of the space, unless it is the default one. */
-  readonly space?: string | undefined;
-  /** Leaves only. */
-  readonly dial?: LeafDial;
-  /** The name of a page's store, if the browser keeps it. */
-  readonly name?: string | false;
-  /** Set if `name` is. */
-  readonly outbox?: OutboxReader | undefined;
-  /** SHA-256. It is used in Node, and in pages served over plain HTTP, which have no `crypto.subtle`. */
-  readonly hash?: ((bytes: Uint8Array) => Uint8Array) | undefined;
-  /** `hash` is faster than `crypto.subtle`, which copies each chunk and passes it to another thread. */
-  readonly isHashNative?: true;
 }
 
 export interface AgreementCalls {
@@ -102,16 +69,7 @@ export interface AgreementFeature extends Feature, AgreementCalls {
   readonly operator: AgreementOperator;
 }
 
-/** Keeps the indexes of the collections that a member's rules name. */
-export interface IndexesFeature extends Feature, RuleIndexes, ApiIndexes {}
-
-/** Purges the trash of one space on a member. */
-export interface TrashFeature extends Feature {
-  /** Tells it of a collection that the member's program uses, which the schema may lack. */
-  use(collection: KnownCollection): void;
-  /** The program uses this collection, and has no trash for it. */
-  useWithoutTrash(name: string): void;
-}
+export interface TrashFeature extends Feature, TrashAccess {}
 
 /** The features that code outside the store uses. A space lacks those that do not work in it. */
 export interface SpaceFeatures {

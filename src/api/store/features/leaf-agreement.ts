@@ -4,8 +4,9 @@ import { LeafGateway, type LeafParts } from '../../../runtime/coordination/leaf/
 import type { ViewStorage } from '../../../runtime/coordination/leaf/views.ts';
 import type { LocalSpace } from '../space/local-space.ts';
 import { callsThrough } from './coordinating.ts';
-import type { AgreementCalls, AgreementFeature, LeafDial } from './feature.ts';
+import type { AgreementCalls, AgreementFeature } from './feature.ts';
 import { LEAF_AGREEMENT_OPERATOR } from './refusing.ts';
+import type { LeafDial } from '../../access/features.ts';
 
 /** The prefix of the view's stored keys, which must not change. The key of a range follows it, in UTF-8. */
 export const LEAF_VIEW = 'h\0\0v';

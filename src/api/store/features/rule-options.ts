@@ -3,8 +3,8 @@ import { check } from '../../../platform/system/checks.ts';
 import type { OpenOptions } from '../../../runtime/options/options.ts';
 import { type AnyRule, isRule } from '../../../core/replica/rules/validation/rule.ts';
 import type { Platform } from '../platform.ts';
-import type { IndexedSpace } from '../space/context.ts';
-import type { IndexesFeature } from './feature.ts';
+import type { IndexesFeature } from '../../access/features.ts';
+import type { IndexedSpace } from '../../access/space.ts';
 
 /** Returns the write rules, and the other options. Throws `InvalidOption`. */
 export function splitRules(options: OpenOptions): [rules: readonly AnyRule[], others: OpenOptions] {

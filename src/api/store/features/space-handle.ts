@@ -2,34 +2,26 @@
  * The handle that `store.space` returns. Any number of them share one loaded copy (space-copy.ts). Each has its own watches,
  * listeners and waits, which end when it is closed.
  */
-import type { Edit } from '../../../../crdts/engine/engine.ts';
 import { HearsayError, hasCode } from '../../../../crdts/errors/error.ts';
-import type { Lists } from '../../../../crdts/lists/list-counts.ts';
-import type { Path } from '../../../../crdts/encoding/path.ts';
-import type { Entry } from '../../../../crdts/records/record.ts';
 import type { PresenceUpdate } from '../../../core/protocol/terms.ts';
 import type { Level } from '../../../core/quorum/levels.ts';
 import type { BackupOptions } from '../../../runtime/backup/backup.ts';
 import type { ExportedItem } from '../../../runtime/backup/export.ts';
-import type { Replication, Write } from '../../../runtime/node/write.ts';
+import type { Replication } from '../../../runtime/node/write.ts';
 import { Emitter } from '../emitter.ts';
 import type { BackendEvents, CatchUpOptions, SpaceBackend } from '../space/backend.ts';
 import type { Copies } from '../../types/data.ts';
 import type { ExportOptions, RefreshOptions, SyncedOptions } from '../space/calls.ts';
 import { Closing } from '../space/closing.ts';
-import type { SpaceContext } from '../space/context.ts';
 import type { Inspector } from '../space/inspector.ts';
-import { positions } from '../../writes/positions.ts';
 import { type Space, SpaceApi } from '../space/space-api.ts';
-import type { ResolvedWriteOptions } from '../../types/hosts.ts';
-import type { WritingHost } from '../space/store-host.ts';
 import { checkWait } from '../../../platform/system/checks.ts';
 import type { Watch } from '../space/watch.ts';
 import type { WatchOptions } from '../../types/data.ts';
 import type { AgreementCalls } from './feature.ts';
 import type { StoreStatus } from '../../types/status.ts';
-import { withShares } from '../space/taking.ts';
 import type { Reclaimed, ReclaimOptions } from '../../types/stock.ts';
+import { type HandleState, ScopedHost } from '../space/scoped-host.ts';
 
 /** What the handles of one copy share. */
 export interface SharedCopy {
@@ -61,8 +53,10 @@ function refuseOnSpace(): never {
   throw new HearsayError('InvalidOption', 'This operation acts on the cluster. Call it on the store, not on a space.');
 }
 
-class HandleBackend implements SpaceBackend {
-  readonly host: SpaceHandleHost;
+class HandleBackend implements SpaceBackend, HandleState {
+  readonly host: ScopedHost;
+  isClosed = false;
+  readonly checkReadable: (() => void) | undefined;
   readonly emitter = new Emitter<BackendEvents>((name, isUsed) =>
     isUsed ? this.#forward(name) : this.#stopForwarding(name),
   );
@@ -80,21 +74,27 @@ class HandleBackend implements SpaceBackend {
   );
 
   constructor(copy: SharedCopy, release: () => void, checkReadable: (() => void) | undefined) {
-    this.host = new SpaceHandleHost(copy, checkReadable);
+    this.host = new ScopedHost(copy.space.host, { handle: this });
+    this.checkReadable = checkReadable;
     this.#copy = copy;
     this.#release = release;
   }
 
+  checkOpen(): void {
+    if (this.isClosed) throw closedError(this.#copy.name);
+    if (this.#copy.failure !== undefined) throw this.#copy.failure;
+  }
+
   /** The shared space. Throws if this handle is closed or the copy has ended. */
   get #open(): SpaceBackend {
-    this.host.checkOpen();
+    this.checkOpen();
     return this.#copy.space;
   }
 
   get agreement(): AgreementCalls {
     const copy = this.#copy;
     this.#agreement ??= copy.coordinate?.() ?? this.host.context!.features.agreement!.fork();
-    if (this.host.isClosed) void this.#agreement.release();
+    if (this.isClosed) void this.#agreement.release();
     return this.#agreement;
   }
 
@@ -148,7 +148,7 @@ class HandleBackend implements SpaceBackend {
   }
 
   sendPresence(update: PresenceUpdate): void {
-    if (!this.host.isClosed) this.#copy.space.sendPresence(update);
+    if (!this.isClosed) this.#copy.space.sendPresence(update);
   }
 
   synced(options: SyncedOptions): Promise<void> {
@@ -166,7 +166,7 @@ class HandleBackend implements SpaceBackend {
   /** Runs a wait that also ends when this handle is closed. */
   async #waiting(options: SyncedOptions, wait: (options: SyncedOptions) => Promise<void>): Promise<void> {
     checkWait(options);
-    this.host.checkOpen();
+    this.checkOpen();
     const { timeoutMs, signal } = options;
     signal?.throwIfAborted();
     const controller = new AbortController();
@@ -184,17 +184,17 @@ class HandleBackend implements SpaceBackend {
   status(): StoreStatus {
     const status = this.#copy.space.status();
     const { failure } = this.#copy;
-    const isClosed = this.host.isClosed || failure?.code === 'StorageClosed';
+    const isClosed = this.isClosed || failure?.code === 'StorageClosed';
     if (isClosed) return { ...status, state: 'closed', failure: null };
     return failure === undefined ? status : { ...status, state: 'failed' };
   }
 
   get isOver(): boolean {
-    return this.host.isClosed || this.#copy.space.isOver || this.#copy.failure !== undefined;
+    return this.isClosed || this.#copy.space.isOver || this.#copy.failure !== undefined;
   }
 
   #forward(name: keyof BackendEvents): void {
-    if (this.host.isClosed) return;
+    if (this.isClosed) return;
     const forward = (...values: unknown[]): void => {
       if (name === 'closing') this.#closing.announce();
       // The copy may be ending inside the state machine, which a listener must not call.
@@ -218,7 +218,7 @@ class HandleBackend implements SpaceBackend {
     // A job or the holder of a lock may still write while it stops.
     const releasing = this.#agreement?.release();
     if (releasing) await releasing;
-    this.host.isClosed = true;
+    this.isClosed = true;
     this.emitter.emitSafely('stopped');
     for (const watch of this.#watches) watch.end();
     for (const end of this.#enders) end();
@@ -231,83 +231,6 @@ class HandleBackend implements SpaceBackend {
       for (const name of this.#forwarders.keys()) this.#stopForwarding(name);
       this.#release();
     }
-  }
-}
-
-/** Forwards the reads and writes of one handle to the copy's host, for as long as both are open. */
-class SpaceHandleHost implements WritingHost {
-  isClosed = false;
-  readonly positions = positions;
-  readonly checkReadable: (() => void) | undefined;
-  readonly #copy: SharedCopy;
-
-  constructor(copy: SharedCopy, checkReadable: (() => void) | undefined) {
-    this.#copy = copy;
-    this.checkReadable = checkReadable;
-  }
-
-  checkOpen(): void {
-    if (this.isClosed) throw closedError(this.#copy.name);
-    if (this.#copy.failure !== undefined) throw this.#copy.failure;
-  }
-
-  get #open(): WritingHost {
-    this.checkOpen();
-    return this.#copy.space.host;
-  }
-
-  get #readable(): WritingHost {
-    const host = this.#open;
-    this.checkReadable?.();
-    return host;
-  }
-
-  get context(): SpaceContext | undefined {
-    return this.#copy.space.host.context;
-  }
-
-  get revision(): object | undefined {
-    return this.isClosed ? undefined : this.#copy.space.host.revision;
-  }
-
-  get lists(): Lists | undefined {
-    return this.#readable.lists;
-  }
-
-  get stocks(): WritingHost['stocks'] {
-    return this.#readable.stocks;
-  }
-
-  taking(attempt: () => unknown): Write {
-    return withShares(this, undefined, attempt as () => Write);
-  }
-
-  entries(path: Path): readonly Entry[] {
-    return this.#readable.entries(path);
-  }
-
-  scan(start: Path, end: Path, reverse?: boolean): Iterable<readonly [Path, readonly Entry[]]> {
-    return this.#readable.scan(start, end, reverse);
-  }
-
-  nowMs(): number {
-    return this.#copy.space.host.nowMs();
-  }
-
-  check(...values: Parameters<WritingHost['check']>): void {
-    this.#copy.space.host.check(...values);
-  }
-
-  write(edits: readonly Edit[], writeOptions?: ResolvedWriteOptions): Write {
-    return this.#open.write(edits, writeOptions);
-  }
-
-  removeUnder(prefix: Path, writeOptions?: ResolvedWriteOptions): Write {
-    return this.#readable.removeUnder(prefix, writeOptions);
-  }
-
-  batch(compose: () => unknown, writeOptions?: ResolvedWriteOptions): Write {
-    return this.#open.batch(compose, writeOptions);
   }
 }
 

@@ -35,6 +35,8 @@ import { hasCode, HearsayError } from '../../../../crdts/errors/error.ts';
 import { removalsUnder } from '../../../../crdts/handles/host.ts';
 import { nameAt, type Path } from '../../../../crdts/encoding/path.ts';
 import { type Entry, namesOf, ofKind, without } from '../../../../crdts/records/record.ts';
+import { keyPrefix, typed } from '../../../../crdts/encoding/path.ts';
+import { except } from '../../../../crdts/records/record.ts';
 import type { Edit } from '../../../../crdts/records/records.ts';
 import { closureOf, closuresIn, isClosure } from '../../../../crdts/rows/closed-mark.ts';
 import {
@@ -54,7 +56,6 @@ import type { TrashNotes } from '../../../core/replica/trash/trash-notes.ts';
 import type { Horizon } from '../../../core/replica/members/horizon.ts';
 import { compensatingValueAt } from '../../../core/replica/rules/compensation/compensation-notes.ts';
 import { awaitsIndex } from '../../../core/replica/rules/validation/reader.ts';
-import { except } from '../../../core/replica/rules/compensation/values.ts';
 import { type Belongings, belongingsAt } from '../../../core/schema/belongings.ts';
 import { type CascadeStep, planCascade, stepsOf } from '../../../core/schema/cascade.ts';
 import { Catalog, type DescribedReference } from '../../../core/schema/catalog.ts';

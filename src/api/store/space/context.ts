@@ -1,6 +1,5 @@
 /**
- * What a space shares with its handles and views. Entry points such as `hearsay/live` and `hearsay/files` get one of those,
- * and find the rest here.
+ * What a space shares with its handles and views. src/app sees it only through shared-space.ts.
  *
  * In a follower tab, reads come from a *mirror*, which applies each of the leader's commits as one *frame*
  * (src/browser/follower/mirror.ts).
@@ -13,7 +12,6 @@ import type { Key } from '../../../../crdts/ordered/store.ts';
 import type { Overwrites } from '../../../core/sync/upload/overwrites.ts';
 import type { Identity } from '../../../core/cluster/identity.ts';
 import type { IndexSets } from '../../../core/replica/data/index-sets.ts';
-import type { StoredRefusal } from '../../../core/replica/outcomes/stored-refusals.ts';
 import type { Write } from '../../../runtime/node/write.ts';
 import type { ApiIndexes } from '../../types/api-indexes.ts';
 import type { SpaceFeatures, TrashFeature } from '../features/feature.ts';
@@ -21,19 +19,16 @@ import { attachImported } from '../features/imported.ts';
 import { Skipped } from './relied-on.ts';
 import type { UndoLineage } from './undo-lineage.ts';
 import { Unwritten } from './unwritten.ts';
+import type { StoredRefusal } from '../../../core/cluster/notices.ts';
+import type { Subscriber } from '../../access/space.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
+import type { PendingRemovals } from '../../../core/replica/data/pending-removals.ts';
 
-/** A space without live values has no observer, and pays nothing. */
-export interface Observer {
-  /** Called in place of each local write. `what` is its edits, the prefix that it removes, or null for a batch. */
-  aroundWrite(what: readonly Edit[] | Path | null, run: () => Write): Write;
-  /** Called when a batch has closed, and with null also when the store has moved to another tab or has failed. */
+/** What the store reports its changes to: the space's subscribers (subscribers.ts), or in a leader tab that tab's context. */
+export interface Observer
+  extends Pick<Subscriber, 'aroundWrite' | 'moved'>,
+    Partial<Pick<Subscriber, 'withdrawn' | 'destroyed'>> {
   pathsChanged(paths: readonly Path[] | null): void;
-  /** Called in a follower tab when reads stop showing these edits, although the store may not have applied them. */
-  withdrawn?(edits: readonly Edit[]): void;
-  /** Called when the unsent or the unwritten work may have changed, although no record has. */
-  moved?(): void;
-  /** Called when the store has been destroyed and reads as empty. */
-  destroyed?(): void;
 }
 
 /** What reads come from: the replica, or the mirror in a follower tab. */
@@ -52,6 +47,8 @@ export interface Observed {
   firstOpenEvent?(): Dot | undefined;
   /** Absent for a mirror. */
   readonly identity?: Identity;
+  /** Absent for a mirror. */
+  readonly removals?: { readonly notes: PendingRemovals };
   /** A leaf's own recent events. Absent for a mirror. */
   readonly history?: { readonly overwrites: Overwrites; readonly runs: { has(actor: Actor): boolean } } | null;
   /** A member's write rules. */
@@ -83,17 +80,11 @@ export interface LeafBookkeeping {
   sendUndoNote?(note: UndoLineage<Write>, stored: () => void): void;
 }
 
-/** What it takes to keep indexes in a space. */
-export interface IndexedSpace {
-  readonly context: SpaceContext;
-  flush(): PromiseLike<unknown>;
-}
-
 export class SpaceContext {
   /** Local bookkeeping of a leaf, which is unrelated to the notes of members. */
   readonly notes: LeafBookkeeping;
   readonly skipped = new Skipped();
-  readonly unwritten = new Unwritten(() => this.observer?.moved?.());
+  readonly unwritten = new Unwritten(() => this.observer?.moved());
   /** The `SpaceApi` that lives as long as the space. Its type cannot be named here, because space-api.ts depends on this file. */
   space: object | undefined;
   features: SpaceFeatures = {};
@@ -106,6 +97,8 @@ export class SpaceContext {
   observed: Observed | undefined;
   /** If true, every read finds nothing. */
   isDestroyed = false;
+  /** See `SharedSpace.withoutWrites`. */
+  isReadOnly = false;
   /** In a page: true while this tab lacks data that the leader tab has reported as synced. */
   isBehindLeader: (() => boolean) | undefined;
   /** In a store that tabs share: see `TabWork.flushHere`. */
@@ -120,8 +113,9 @@ export class SpaceContext {
     if (this.space !== undefined) attachImported(this.space);
   }
 
-  /** See `Observer.aroundWrite`. */
+  /** See `Subscriber.aroundWrite`. */
   aroundWrite(what: readonly Edit[] | Path | null, run: () => Write): Write {
+    if (this.isReadOnly) throw new HearsayError('StorageReadOnly', 'A validator must not write to the store.');
     return this.observer === undefined ? run() : this.observer.aroundWrite(what, run);
   }
 

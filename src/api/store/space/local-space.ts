@@ -208,7 +208,7 @@ export class LocalSpace implements SpaceBackend {
     if (this.readiness.isAlone) node.change((replica, at) => replica.admin.standAlone(at));
     node.change((replica, at) => replica.nameClock(at));
     adoptStoredLineages(node, this.replica.engine.store);
-    const indexes = this.#platform.indexes?.({ context: this.context, flush: () => node.flush() });
+    const indexes = this.#platform.indexes?.({ shared: this.host.shared, flush: () => node.flush() });
     if (indexes === undefined) return;
     this.attach(indexes);
     this.context.indexes = this.replica.rules!.runner.indexes = indexes;
@@ -363,7 +363,7 @@ export class LocalSpace implements SpaceBackend {
   #moved(): void {
     const isWatched = this.emitter.count('status') > 0;
     this.host.stocks.moved();
-    this.context.observer?.moved?.();
+    this.context.observer?.moved();
     let isChanged = this.readiness.moved(isWatched);
     for (const feature of this.#features) if (feature.moved?.(isWatched)) isChanged = true;
     if (isChanged) this.emitStatus();

@@ -7,41 +7,14 @@
  * Only `KINDS` knows which field of such a record holds what. Released tabs use the same ids and fields, so never change an
  * entry. A new kind needs a prefix that sorts after `g`, and `isDropped`. Otherwise those tabs would decode its value.
  */
-import { Clock } from '../../../../crdts/causality/clock.ts';
+import { Clock, clockFrom } from '../../../../crdts/causality/clock.ts';
 import { Reader, Writer } from '../../../../crdts/encoding/bytes.ts';
 import { digestOf, hashOf } from '../../../../crdts/encoding/text-hashes.ts';
 import { decodeValue, encodeValue } from '../../../../crdts/types/register.ts';
-import { descriptionIn, type FileDescription } from '../../../core/protocol/files.ts';
-import { BLANK, ROW_DELETED, UNLISTED } from '../../../core/replica/outcomes/stored-refusals.ts';
-import type { Refusals, StoredRefusal } from './refusals.ts';
-
-export interface Item {
-  /** The key that the item is about. For a collection, it is its name and a slash. */
-  readonly key: string;
-  /** The end of the item's id. Default: a hash of `key`. */
-  readonly name?: string;
-}
-
-/** The items of each kind. */
-export interface LocalItems {
-  /** The titles of a collection's rows, by id (kept-titles.ts). */
-  readonly titles: Item & { readonly titles: [string, string][] };
-  /** The leaf's events in a collection that were saved (saved-references.ts). So are the next two. */
-  readonly saved: Item & { readonly events: Clock };
-  readonly late: LocalItems['saved'];
-  readonly chunks: LocalItems['saved'];
-  /** The copy of a moved row (moved-copies.ts). `isReturned`: the device has written the row again from it. */
-  readonly moved: Item &
-    Timed & { readonly bytes: Uint8Array; readonly isComplete: boolean; readonly isReturned: boolean };
-  /** A move by an undo that has no validation result yet (undone-moves.ts). `field` is the stored name of the reference. */
-  readonly undone: Item & Timed & { readonly field: string; readonly parent: string };
-  /** An orphan that was listed (src/app/collections/orphans/orphans.ts). `digest` changes with its values. */
-  readonly orphan: Required<Item> & { readonly reason: string; readonly digest: string };
-  /** A file that an undo has written back (written-back.ts). `name` is the file's id. */
-  readonly file: Required<Item> & Timed & { readonly description: FileDescription };
-}
-
-type Timed = Pick<StoredRefusal, 'atMs'>;
+import { descriptionIn } from '../../../core/protocol/files.ts';
+import { UNLISTED } from '../../../core/replica/outcomes/stored-refusals.ts';
+import { BLANK, ROW_DELETED, type StoredRefusal } from '../../../core/cluster/notices.ts';
+import type { Refusals, LocalItem, LocalItems, LocalState } from '../../access/local.ts';
 
 interface Kind<T> {
   /** Follows the `~` of an id. The kinds without one have hexadecimal names, and `decode` tells them apart. */
@@ -60,7 +33,7 @@ const clockKind = (prefix: string): Kind<LocalItems['saved']> => ({
   hashOf: hashOfCollection,
   encode: ({ events }) => {
     const writer = new Writer();
-    events.write(writer);
+    clockFrom(events).write(writer);
     return { value: writer.finish() };
   },
   decode: ({ key, value }) => ({ key, events: Clock.read(new Reader(value)) }),
@@ -116,8 +89,7 @@ const KINDS: { readonly [K in keyof LocalItems]: Kind<LocalItems[K]> } = {
   },
 };
 
-/** The items of one kind. A member has none. Reads throw if the store has failed, or is moving to another tab. */
-export class LocalState<K extends keyof LocalItems> {
+export class StoredState<K extends keyof LocalItems> implements LocalState<K> {
   readonly #refusals: Refusals;
   readonly #kind: Kind<LocalItems[K]>;
 
@@ -126,27 +98,24 @@ export class LocalState<K extends keyof LocalItems> {
     this.#kind = KINDS[kind];
   }
 
-  /** For the kinds whose items have no `name`. */
   get(key: string): LocalItems[K] | undefined {
     const id = this.idOf({ key });
     const [stored] = this.#refusals.between(id, `${id}\0`);
     return stored?.key === key ? this.#kind.decode(stored) : undefined;
   }
 
-  /** Leaves out corrupt items. Those have no key. */
+  /** Corrupt items have no key. */
   all(): LocalItems[K][] {
     const start = UNLISTED + this.#kind.prefix;
     const stored = this.#refusals.between(start, start + (start === UNLISTED ? 'g' : '~'));
     return stored.flatMap((each) => (each.key === '' ? [] : (this.#kind.decode(each) ?? [])));
   }
 
-  /** Resolves when the change is durable. Throws `StorageClosed`. */
-  change(removed: readonly Item[], added: readonly LocalItems[K][] = []): Promise<void> {
+  change(removed: readonly LocalItem[], added: readonly LocalItems[K][] = []): Promise<void> {
     return this.#refusals.change(removed.map(this.idOf), added.map(this.recordOf));
   }
 
-  /** With `recordOf`, it lets a caller change items and listed refusals in one `Refusals.change`. */
-  readonly idOf = ({ key, name }: Item): string =>
+  readonly idOf = ({ key, name }: LocalItem): string =>
     UNLISTED + this.#kind.prefix + (name ?? (this.#kind.hashOf ?? digestOf)(key));
 
   readonly recordOf = (item: LocalItems[K]): StoredRefusal => {

@@ -5,18 +5,12 @@
 import { toByteString } from '../../../../crdts/encoding/bytes.ts';
 import { Clock } from '../../../../crdts/causality/clock.ts';
 import type { OrderedStore } from '../../../../crdts/ordered/store.ts';
-import {
-  refusalsIn,
-  refusedDotsOf,
-  type StoredRefusal,
-  stateIn,
-  versionIn,
-} from '../../../core/replica/outcomes/stored-refusals.ts';
+import { refusalsIn, refusedDotsOf, stateIn, versionIn } from '../../../core/replica/outcomes/stored-refusals.ts';
 import { LAST_WITHHELD } from '../../../core/replica/outcomes/withholding.ts';
 import { idle, type Timer } from '../../../platform/system/timers.ts';
 import type { SpaceContext } from './context.ts';
-
-export type { StoredRefusal };
+import type { StoredRefusal } from '../../../core/cluster/notices.ts';
+import type { Refusals } from '../../access/local.ts';
 
 /** Refusals are not records, so no watch reports them. */
 const POLL_MS = 100;
@@ -39,16 +33,8 @@ interface Snapshot {
 
 const NONE: Snapshot = { version: 0, dots: new Clock(), time: 0, lastWithheld: '', list: [] };
 
-const all = new WeakMap<SpaceContext, Refusals>();
-
-export function refusalsOf(context: SpaceContext | undefined): Refusals {
-  if (context === undefined) return new Refusals(undefined);
-  if (!all.has(context)) all.set(context, new Refusals(context));
-  return all.get(context) as Refusals;
-}
-
-export class Refusals {
-  readonly #context: SpaceContext | undefined;
+export class LeafRefusals implements Refusals {
+  readonly #context: SpaceContext;
   readonly #owner: Owner | undefined;
   #isListed: boolean;
   #snapshot = NONE;
@@ -59,10 +45,9 @@ export class Refusals {
   readonly #dismissed: string[] = [];
   #dismissal: Promise<void> | undefined;
 
-  /** Internal: use `refusalsOf`. */
-  constructor(context: SpaceContext | undefined) {
+  constructor(context: SpaceContext) {
     this.#context = context;
-    this.#owner = context?.space as Owner | undefined;
+    this.#owner = context.space as Owner | undefined;
     const status = this.#owner?.status();
     this.#isListed = status?.state === 'open' && status.role === 'leaf';
     if (!this.#isListed) return;
@@ -77,39 +62,32 @@ export class Refusals {
     return this.#isListed;
   }
 
-  /** This device's latest refused events, including dismissed ones. It is the same object until the refusals change. */
   get dots(): Clock {
     return this.#current.dots;
   }
 
-  /** The timestamp of the latest refused batch. */
   get time(): number {
     return this.#current.time;
   }
 
-  /** Changes whenever a write is withheld, and subscribers are then woken. Undefined if the store cannot be read. */
   get lastWithheld(): string | undefined {
     return this.#store && this.#current.lastWithheld;
   }
 
-  /** The refused records that are not dismissed, oldest first. It is the same array until they change. */
   get list(): readonly StoredRefusal[] {
     return (this.#current.list ??= [...refusalsIn(this.#store as OrderedStore)]);
   }
 
-  /** Returns the records whose ids are at least `start` and less than `end`. Throws if the store has failed or is moving to another tab. */
   between(start: string, end: string): StoredRefusal[] {
     const store = this.#store;
     return store === undefined ? [] : [...refusalsIn(store, start, end)];
   }
 
-  /** Deletes the records with these ids, and stores `added`. Resolves when that is durable. Throws `StorageClosed`. */
   async change(removed: readonly string[], added: readonly StoredRefusal[] = []): Promise<void> {
-    await this.#context?.notes.changeRefusals(removed, added);
+    await this.#context.notes.changeRefusals(removed, added);
     this.#notify();
   }
 
-  /** Like `change`. The calls of one turn are combined, so that dismissing a long list item by item reads it once. */
   dismiss(ids: readonly string[]): Promise<void> {
     for (const id of ids) this.#dismissed.push(id);
     return (this.#dismissal ??= Promise.resolve().then(() => {
@@ -118,7 +96,6 @@ export class Refusals {
     }));
   }
 
-  /** Calls `wake` after the refusals have changed. Returns a function that stops it. */
   subscribe(wake: () => void): () => void {
     const own = (): void => wake();
     this.#wakes.add(own);
@@ -151,7 +128,7 @@ export class Refusals {
   }
 
   get #store(): OrderedStore | undefined {
-    return this.#isListed ? this.#context?.observed?.engine.store : undefined;
+    return this.#isListed ? this.#context.observed?.engine.store : undefined;
   }
 
   get #current(): Snapshot {

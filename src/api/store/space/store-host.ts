@@ -9,9 +9,9 @@
 import type { Actor, Dot } from '../../../../crdts/causality/dot.ts';
 import type { Edit, Engine } from '../../../../crdts/engine/engine.ts';
 import { HearsayError } from '../../../../crdts/errors/error.ts';
-import { type Host, removalOf } from '../../../../crdts/handles/handles.ts';
+import { removalOf } from '../../../../crdts/handles/handles.ts';
 import { unhide } from '../../../../crdts/records/hidden.ts';
-import { type BiasOption, isRemovedWith, type TtlOption } from '../../../../crdts/handles/host.ts';
+import { type BiasOption, isRemovedWith, type TtlOption, SLICE_RECORDS } from '../../../../crdts/handles/host.ts';
 import type { Lists } from '../../../../crdts/lists/list-counts.ts';
 import { endOfPrefix, type Path } from '../../../../crdts/encoding/path.ts';
 import type { Entry } from '../../../../crdts/records/record.ts';
@@ -30,45 +30,40 @@ import type { WaitOptions } from '../../../platform/system/waiters.ts';
 import { Operations, type Requester } from '../../../core/quorum/operations.ts';
 import type { ReplicaData } from '../../../core/replica/contract.ts';
 import type { PendingRemovals } from '../../../core/replica/data/pending-removals.ts';
-import { SLICE_RECORDS } from '../../../core/replica/data/removals.ts';
 import type { SpaceContext } from './context.ts';
 import { positions } from '../../writes/positions.ts';
 import { reliedOn } from './relied-on.ts';
 import { LocalStocks } from './local-stocks.ts';
-import { isShortage, type SpaceStocks, withShares } from './taking.ts';
+import { type SpaceStocks, withShares } from './taking.ts';
 import type { ResolvedWriteOptions } from '../../types/hosts.ts';
 import type { HostOwner } from '../../../../crdts/handles/host-owner.ts';
+import { isShortage } from '../../../../crdts/stocks/stock-records.ts';
+import type { SharedSpace, SpaceAccess } from '../../access/space.ts';
+import { SharedContext } from './shared-space.ts';
 
 const NO_WRITE_OPTIONS: ResolvedWriteOptions = {};
 
 /** A placeholder for drafts until the node has an actor. It is never stored or sent. */
 const NOBODY = '\0\0\0\0\0\0\0\0' as Actor;
 
-/** The part of the host that handles and views use. */
-export type WritingHost = Pick<
-  StoreHost,
-  'entries' | 'scan' | 'revision' | 'lists' | 'nowMs' | 'check' | 'positions' | 'write' | 'removeUnder' | 'batch'
-> & {
+/** The host of a store, a handle of a space or a view, as the store sees it. Each write may have options of its own. */
+export interface WritingHost extends SpaceAccess {
   readonly context?: SpaceContext | undefined;
   readonly stocks?: SpaceStocks | undefined;
-  rowAt?(map: Path): RowRecords | undefined;
-  pageOfRows?(start: Path, end: Path): RowRecords[] | undefined;
+  check(options: TtlOption & BiasOption, name: 'ttlMs' | 'wins'): void;
+  write(edits: readonly Edit[], writeOptions?: ResolvedWriteOptions): Write;
+  removeUnder(prefix: Path, writeOptions?: ResolvedWriteOptions): Write;
+  batch(compose: () => unknown, writeOptions?: ResolvedWriteOptions): Write;
   askRules?(writeOptions: ResolvedWriteOptions): void;
-  taking?(attempt: () => unknown): Write;
-  /** Throws `SpaceUnavailable` in a member's handle of a space that it has yet to receive. */
-  readonly checkReadable?: (() => void) | undefined;
-  /** True for a closed handle of a space. Other handles may still write to the space. */
-  readonly isClosed?: boolean;
-  /** In a follower tab: the edits that reads show although the mirror lacks them. */
-  readonly unapplied?: readonly Edit[] | undefined;
-};
+}
 
 /** A store or space, for code that needs only its host. */
 export type WritingOwner = HostOwner<WritingHost>;
 
 /** Routes reads and writes to the node or to the current batch. */
-export class StoreHost implements Host<Write> {
+export class StoreHost implements WritingHost {
   readonly context: SpaceContext;
+  readonly shared: SharedSpace;
   readonly stocks: LocalStocks;
   readonly #node: Node;
   readonly #replica: ReplicaData;
@@ -88,6 +83,7 @@ export class StoreHost implements Host<Write> {
   constructor(node: Node, replica: ReplicaData, writeOptions: ResolvedWriteOptions, context: SpaceContext) {
     const { engine, identity, removals, wallClock } = replica;
     this.context = context;
+    this.shared = new SharedContext(context);
     this.#removed = removals.notes;
     this.#shown = new ShownRecords(engine, removals.notes, () => this.nowMs());
     this.#wallClock = wallClock;
@@ -143,13 +139,11 @@ export class StoreHost implements Host<Write> {
     return this.context.isDestroyed ? [] : this.#shown.scan(start, end, reverse);
   }
 
-  /** Returns all records of an outermost map, or undefined if the caller must use `scan`. */
   rowAt(map: Path): RowRecords | undefined {
     const needsScan = this.#drafting.draft?.touches(map) || this.#shown.hasExpired(map);
     return this.#counted(needsScan ? undefined : this.#wholeRows?.rowAt(map));
   }
 
-  /** Returns the first records of a range by row, or undefined if the caller must use `scan`. */
   pageOfRows(start: Path, end: Path): RowRecords[] | undefined {
     const page = this.#drafting.draft === null ? this.#wholeRows?.page(start, end) : undefined;
     return this.#counted(page?.some(({ map }) => this.#shown.hasExpired(map)) ? undefined : page);

@@ -7,7 +7,7 @@
  * start another one.
  */
 import type { Dot } from '../../../../crdts/causality/dot.ts';
-import { HearsayError, hasCode } from '../../../../crdts/errors/error.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import type { ReserveOptions, StockManager } from '../../../../crdts/handles/host.ts';
 import { type Path, typed } from '../../../../crdts/encoding/path.ts';
 import { Ledger, type LedgerSource } from '../../../../crdts/stocks/stock-ledger.ts';
@@ -18,6 +18,7 @@ import { QUORUM_TIMEOUT_MS } from '../../../runtime/node/limits.ts';
 import { type Receipt, Write } from '../../../runtime/node/write.ts';
 import { isComposing } from './drafting.ts';
 import { nextTurn } from '../../../runtime/node/turns.ts';
+import { isShortage } from '../../../../crdts/stocks/stock-records.ts';
 
 export interface FetchOptions extends Omit<RequestOptions, 'timeoutMs'>, WaitOptions {
   readonly operationId?: string | undefined;
@@ -44,8 +45,6 @@ interface WritingHost extends LedgerSource {
   readonly stocks?: SpaceStocks | undefined;
   write(edits: [], writeOptions?: TakeOptions): Write;
 }
-
-export const isShortage = (error: unknown): error is HearsayError => hasCode(error, ['SoldOut', 'ShareTooSmall']);
 
 /** The stocks that a write adds to, and whether a leaf keeps those amounts in its own share. */
 interface Additions {

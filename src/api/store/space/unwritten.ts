@@ -2,7 +2,9 @@
  * The user's work that is only in memory and is not a write yet, such as the edits of a disconnected document or a running
  * `put` of a file. It counts as unsent. Each space has one of these in each tab.
  */
-export class Unwritten {
+import type { UnwrittenWork } from '../../access/local.ts';
+
+export class Unwritten implements UnwrittenWork {
   /** Called after `count` has changed, in a microtask. */
   changed = (): void => {};
   readonly #held = new Set<{ readonly write: (() => void) | undefined; readonly key: string | undefined }>();
@@ -17,12 +19,10 @@ export class Unwritten {
     return this.#held.size;
   }
 
-  /** The keys of the documents and files that the items belong to, with repeats. */
   get keys(): string[] {
     return [...this.#held].flatMap(({ key }) => key ?? []);
   }
 
-  /** Counts one item until the result is called. `write` hands the item to the store at once, and must not throw. */
   hold(write?: () => void, key?: string): () => void {
     const item = { write, key };
     this.#held.add(item);

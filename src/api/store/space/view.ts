@@ -2,20 +2,15 @@
  * Views and sessions. `store.with({ w: 'quorum' })` returns a view of the store whose writes use those options. A
  * session is a view that can carry what it has seen to another node.
  */
-import type { Edit } from '../../../../crdts/engine/engine.ts';
 import { Handles } from '../../../../crdts/handles/handles.ts';
-import type { Lists } from '../../../../crdts/lists/list-counts.ts';
-import type { Path } from '../../../../crdts/encoding/path.ts';
-import type { Entry } from '../../../../crdts/records/record.ts';
 import type { Write } from '../../../runtime/node/write.ts';
 import { check, checkNames, checkWait } from '../../../platform/system/checks.ts';
 import type { Level } from '../../../core/quorum/levels.ts';
 import { checkScope, type Scope } from '../../../runtime/node/scope.ts';
 import type { ResolvedWriteOptions } from '../../types/hosts.ts';
 import type { WritingHost } from './store-host.ts';
-import type { SpaceContext } from './context.ts';
-import { positions } from '../../writes/positions.ts';
-import { unlessRepeated, withShares } from './taking.ts';
+import { unlessRepeated } from './taking.ts';
+import { ScopedHost } from './scoped-host.ts';
 
 /** What a write requires beyond local durability. */
 export interface WriteOptions {
@@ -61,110 +56,28 @@ export function checkWriteOptions(options: WriteOptions): ResolvedWriteOptions {
   return { w, timeoutMs, signal, operationId, scope, sloppy };
 }
 
-/** The options of a view's writes are fixed, so `batch` takes none. See `BatchingHost`. */
-export type ViewHost = Omit<WritingHost, 'batch' | 'askRules'> & {
-  batch(compose: () => unknown, reliesOn?: readonly Path[]): Write;
-  askRules(): void;
-};
-
 /** A view of a store whose writes use the options passed to `Store.with`. Reads are the same as on the store. */
-export class View extends Handles<Write, ViewHost> {
-  readonly #store: WritingHost;
+export class View extends Handles<Write, ScopedHost> {
   readonly #writeOptions: ResolvedWriteOptions;
 
   /** Internal: use `Store.with`. */
-  constructor(
-    store: WritingHost,
-    writeOptions: ResolvedWriteOptions,
-    host: ViewHost = new HostWithWriteOptions(store, writeOptions),
-  ) {
-    super(host);
-    this.#store = store;
+  constructor(store: WritingHost, writeOptions: ResolvedWriteOptions) {
+    super(new ScopedHost(store, { writeOptions }));
     this.#writeOptions = writeOptions;
   }
 
   /** Like `Store.batch`, with this view's write options. */
   batch(compose: (view: this) => unknown): Write {
-    return unlessRepeated(this.#store, this.#writeOptions, () => this.#batch(compose));
+    return unlessRepeated(this.host, this.#writeOptions, () => this.#batch(compose));
   }
 
   /** Like `Store.withStock`, with this view's write options. */
   withStock(compose: (view: this) => unknown): Write {
-    return withShares(this.#store, this.#writeOptions, () => this.#batch(compose));
+    return this.host.taking(() => this.#batch(compose));
   }
 
   #batch(compose: (view: this) => unknown): Write {
-    return this.#store.batch(() => compose(this), this.#writeOptions);
-  }
-}
-
-/** Forwards every call to the store and adds the view's options to writes. */
-class HostWithWriteOptions implements ViewHost {
-  readonly #store: WritingHost;
-  readonly #writeOptions: ResolvedWriteOptions;
-
-  constructor(store: WritingHost, writeOptions: ResolvedWriteOptions) {
-    this.#store = store;
-    this.#writeOptions = writeOptions;
-  }
-
-  entries(path: Path): readonly Entry[] {
-    return this.#store.entries(path);
-  }
-
-  scan(start: Path, end: Path, reverse?: boolean): Iterable<readonly [Path, readonly Entry[]]> {
-    return this.#store.scan(start, end, reverse);
-  }
-
-  get revision(): object | undefined {
-    return this.#store.revision;
-  }
-
-  get context(): SpaceContext | undefined {
-    return this.#store.context;
-  }
-
-  get checkReadable(): WritingHost['checkReadable'] {
-    return this.#store.checkReadable;
-  }
-
-  get lists(): Lists | undefined {
-    return this.#store.lists;
-  }
-
-  nowMs(): number {
-    return this.#store.nowMs();
-  }
-
-  check(...args: Parameters<WritingHost['check']>): void {
-    this.#store.check(...args);
-  }
-
-  readonly positions = positions;
-
-  get stocks(): WritingHost['stocks'] {
-    return this.#store.stocks;
-  }
-
-  taking(attempt: () => unknown): Write {
-    return withShares(this.#store, this.#writeOptions, attempt as () => Write);
-  }
-
-  write(edits: readonly Edit[]): Write {
-    return this.#store.write(edits, this.#writeOptions);
-  }
-
-  /** See `BatchingHost`. */
-  batch(compose: () => unknown, reliesOn?: readonly Path[]): Write {
-    return this.#store.batch(compose, { ...this.#writeOptions, reliesOn });
-  }
-
-  askRules(): void {
-    this.#store.askRules?.(this.#writeOptions);
-  }
-
-  removeUnder(prefix: Path): Write {
-    return this.#store.removeUnder(prefix, this.#writeOptions);
+    return this.host.batch(() => compose(this));
   }
 }
 

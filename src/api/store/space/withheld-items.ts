@@ -4,12 +4,12 @@
  * That file defines the stored format and the states of such a write. An item's id is the rest of its stored key, in
  * hexadecimal.
  */
-import { Reader } from '../../../../crdts/encoding/bytes.ts';
+import { Reader, Writer } from '../../../../crdts/encoding/bytes.ts';
 import { documentsAt } from '../../../../crdts/documents/chunk-path.ts';
 import { Clock } from '../../../../crdts/causality/clock.ts';
 import { type ParsedPath, parsePath } from '../../../../crdts/encoding/path.ts';
-import { type Entry, readStoredRecord, TOMBSTONE } from '../../../../crdts/records/record.ts';
-import { dotOfKey } from '../../../../crdts/records/records.ts';
+import { type Entry, readStoredRecord, TOMBSTONE, writeStoredRecord } from '../../../../crdts/records/record.ts';
+import { dotOfKey, keyOfDot } from '../../../../crdts/records/records.ts';
 import type { Key, OrderedStore } from '../../../../crdts/ordered/store.ts';
 import { chainOf } from '../../../../crdts/types/counter.ts';
 import { decodeValue } from '../../../../crdts/types/register.ts';
@@ -17,28 +17,8 @@ import { isOff } from '../../../../crdts/types/toggle.ts';
 import type { Value } from '../../../../crdts/encoding/value.ts';
 import { UNSENT_KEY } from '../../../runtime/leaves/unsent-writes.ts';
 import { DELIVERED, FINAL, UNCHECKED, WITHHELD, WITHHELD_END } from '../../../core/replica/outcomes/withholding.ts';
-
-/** The last state that this device gave to one register, flag, counter or set element. */
-export interface WithheldWrite {
-  readonly id: string;
-  readonly key: string;
-  /** The names of the enclosing map fields, outermost first. A list item is a field too. */
-  readonly fields: readonly string[];
-  /** `document` is a chunk of a Yjs or Automerge document, as it is stored. */
-  readonly type: ParsedPath['type'] | 'document';
-  /** A register's value, a flag's state, a set's element, or the sum added to a counter. Undefined for other deletes. */
-  readonly value: Value | undefined;
-  /** True for a delete, the removal of an element, and the reset of a counter. */
-  readonly isDelete: boolean;
-  /** For a counter: `value` is the sum of several additions, and members may have the earlier ones. */
-  readonly isSum: boolean;
-  /**
-   * True once every member has confirmed that it lacks the write, or the space is deleted. If a member has it, the item
-   * disappears. No member answers for a space that the user may not read.
-   */
-  readonly isFinal: boolean;
-  readonly reason: 'NotPermitted';
-}
+import type { WithheldWrite, Withheld } from '../../access/local.ts';
+import type { SpaceContext } from './context.ts';
 
 export const keyOfId = (id: string): Key =>
   WITHHELD + id.replace(/../g, (digits) => String.fromCharCode(Number.parseInt(digits, 16)));
@@ -46,10 +26,7 @@ export const keyOfId = (id: string): Key =>
 const idOfKey = (key: Key): string =>
   Array.from(key.slice(WITHHELD.length), (char) => char.charCodeAt(0).toString(16).padStart(2, '0')).join('');
 
-/**
- * Yields the withheld writes. Those of one run of the app come in the order in which they were made. The `known` items
- * are not decoded again.
- */
+/** See `Withheld.list`. */
 export function* withheldIn(
   store: OrderedStore,
   known?: ReadonlyMap<string, WithheldWrite>,
@@ -86,6 +63,23 @@ export function* withheldIn(
     };
   }
 }
+
+export const withheldOf = (context: SpaceContext): Withheld => ({
+  list: (known, isDeleted) => (context.observed ? withheldIn(context.observed.engine.store, known, isDeleted) : []),
+  dotOf: (id) => dotOfKey(keyOfId(id).slice(WITHHELD.length)),
+  idOf: ({ actor, n }) => idOfKey(WITHHELD + keyOfDot(actor, n)),
+  add({ actor, n }, path, body) {
+    const writer = new Writer();
+    writer.byte(FINAL);
+    writer.byteStringBlob(path);
+    writeStoredRecord(writer, {
+      entries: [{ actor, n, time: 0, kind: 'live', body, expires: 0 }],
+      causalContext: null,
+    });
+    return context.notes.forget(WITHHELD + keyOfDot(actor, n), writer.finish());
+  },
+  dismiss: (id) => context.notes.forget(keyOfId(id)),
+});
 
 function changeOf(type: ParsedPath['type'], entry: Entry, element?: Value): Pick<WithheldWrite, 'value' | 'isDelete'> {
   const isDelete = entry.kind === TOMBSTONE;

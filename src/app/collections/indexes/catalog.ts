@@ -1,14 +1,15 @@
 /**
  * The index sets of a space as a whole: numbering them, dropping those that no app uses, and deleting their keys.
  *
- * src/core/replica/data/index-sets.ts defines *index set*, *head*, *stamp* and *index manager*, and lists the stored
+ * src/core/schema/index-keys.ts defines *index set*, *head*, *stamp* and *index manager*, and lists the stored
  * keys. `IndexSet.keeper` is present while a set has an index manager.
  */
 import type { Path } from '../../../../crdts/encoding/path.ts';
-import type { Key, OrderedStore } from '../../../../crdts/ordered/store.ts';
+import type { Key } from '../../../../crdts/ordered/store.ts';
 import { endOfKeys } from '../../../../crdts/ordered/stored-map.ts';
-import { HEADS, type IndexSets, keysOfSet, PREFIX_AT, STAMP_KEY } from '../../../core/replica/data/index-sets.ts';
 import { readHead } from './stored-set.ts';
+import { HEADS, keysOfSet, PREFIX_AT, STAMP_KEY } from '../../../core/schema/index-keys.ts';
+import type { IndexKeys, IndexStorage } from '../../../api/access/replica.ts';
 
 /** Per space. Each batch and each open look at every set. Collections beyond this number are scanned. */
 export const SETS_MAX = 256;
@@ -28,19 +29,20 @@ const NUMBERS_END = 0xff00;
 
 export const today = (): number => Math.floor(Date.now() / 86_400_000);
 
-const isEmpty = (store: OrderedStore, prefix: Key): boolean =>
+const isEmpty = (store: IndexKeys, prefix: Key): boolean =>
   [...store.range(prefix, endOfKeys(prefix), { limit: 1 })].length === 0;
 
 /** The sets without an index manager, the least recently used first. A corrupt head counts as never used. */
-const idleSets = (store: OrderedStore, { sets }: IndexSets): { key: Key; usedDay: number }[] =>
+const idleSets = ({ keys: store, sets }: IndexStorage): { key: Key; usedDay: number }[] =>
   [...sets]
     .filter(([, { keeper }]) => keeper === undefined)
     .map(([key]) => ({ key, usedDay: readHead(store, key)?.usedDay ?? 0 }))
     .sort((a, b) => a.usedDay - b.usedDay);
 
 /** Returns the key for the head of a new set, or undefined if there is no room. It may drop idle sets. */
-export function newHeadKey(store: OrderedStore, sets: IndexSets, prefix: Path): Key | undefined {
-  const idle = idleSets(store, sets);
+export function newHeadKey(sets: IndexStorage, prefix: Path): Key | undefined {
+  const store = sets.keys;
+  const idle = idleSets(sets);
   const others = idle.map(({ key }) => key).filter((key) => key.slice(PREFIX_AT) === prefix);
   sets.drop(others.slice(0, -IDLE_SETS_MAX));
   if (sets.sets.size >= SETS_MAX) {
@@ -57,8 +59,9 @@ export function newHeadKey(store: OrderedStore, sets: IndexSets, prefix: Path): 
 }
 
 /** Drops the unused sets, and deletes some keys of dropped ones. Returns false if there was nothing to do. */
-export function sweep(store: OrderedStore, sets: IndexSets): boolean {
-  const unused = idleSets(store, sets).filter(({ usedDay }) => today() - usedDay > UNUSED_DAYS_MAX);
+export function sweep(sets: IndexStorage): boolean {
+  const store = sets.keys;
+  const unused = idleSets(sets).filter(({ usedDay }) => today() - usedDay > UNUSED_DAYS_MAX);
   sets.drop(unused.map(({ key }) => key));
   // The heads go first. A set that has a head must have all its keys.
   let keys = Array.from(store.range(HEADS, endOfKeys(HEADS)), ([key]) => key).filter((key) => !sets.sets.has(key));

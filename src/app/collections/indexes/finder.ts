@@ -17,14 +17,11 @@
  * and its steps. The *open batch* is what the engine has applied but not yet closed. A *running batch* is a local write
  * or `store.batch` that is still being composed. The engine has none of its edits yet.
  */
-import { Reader } from '../../../../crdts/encoding/bytes.ts';
-import type { Engine } from '../../../../crdts/engine/engine.ts';
 import type { HearsayError } from '../../../../crdts/errors/error.ts';
 import type { Path } from '../../../../crdts/encoding/path.ts';
 import { TRASHED } from '../../../../crdts/rows/row-layout.ts';
 import { endOfKeys } from '../../../../crdts/ordered/stored-map.ts';
 import type { Observed } from '../../../api/store/space/context.ts';
-import { type IndexEntry, MARKS_MAX } from '../../../core/replica/data/index-sets.ts';
 import type { Group } from '../../../core/schema/row-checks.ts';
 import { isCascading } from '../../../core/schema/row-state.ts';
 import type { Column } from '../schema/column.ts';
@@ -44,13 +41,15 @@ import { Lookup, type WithEntries } from './lookup.ts';
 import { wayOf } from './search.ts';
 import { CorruptIndex, StoredSet } from './stored-set.ts';
 import { type Upkeep, upkeepOf } from './upkeep.ts';
+import { type IndexEntry, MARKS_MAX } from '../../../core/schema/index-keys.ts';
+import type { ReplicaReader } from '../../../api/access/replica.ts';
 
 /** More rows of the open batch are indexed before a query. A loop of writes would otherwise read them again and again. */
 const OPEN_ROWS_MAX = 32;
 
 /** An index set that one query may use, until anything is written. */
 interface Usable {
-  readonly engine: Engine;
+  readonly replica: ReplicaReader;
   readonly stored: StoredSet;
   readonly exceptions: Exceptions;
 }
@@ -102,7 +101,7 @@ export class Indexes {
     const { definition } = this.#table;
     const number = definition.indexes.findIndex((sorts) => canLookUp(definition, sorts, group));
     const withEntries: WithEntries = (read) =>
-      this.#withSet((observed, stored) => read(stored, () => this.#staleIds(observed, stored)));
+      this.#withSet((replica, stored) => read(stored, () => this.#staleIds(replica, stored)));
     return new Lookup(this.#table, group, this.#layout!.indexes[number]!, withEntries);
   }
 
@@ -146,19 +145,19 @@ export class Indexes {
 
   /** Returns undefined if the caller has to scan. */
   #withIndex<Result>(read: (usable: Usable) => Result): Result | undefined {
-    return this.#withSet((observed, stored) => {
-      const exceptions = this.#exceptions(observed, stored);
+    return this.#withSet((replica, stored) => {
+      const exceptions = this.#exceptions(replica, stored);
       if (exceptions === undefined) return undefined;
       this.#table.shrink();
-      return read({ engine: observed.engine, stored, exceptions });
+      return read({ replica, stored, exceptions });
     });
   }
 
-  #withSet<Result>(read: (observed: Observed, stored: StoredSet) => Result | undefined): Result | undefined {
+  #withSet<Result>(read: (replica: ReplicaReader, stored: StoredSet) => Result | undefined): Result | undefined {
     try {
-      const { observed } = this.#upkeep;
-      const stored = observed && this.#completeSet(observed);
-      const result = stored && read(observed, stored);
+      const { replica } = this.#upkeep;
+      const stored = replica && this.#completeSet(replica);
+      const result = stored && read(replica, stored);
       if (result !== undefined) return result;
     } catch (error) {
       if (!(error instanceof CorruptIndex || (error as HearsayError).code === 'Malformed')) throw error;
@@ -172,22 +171,22 @@ export class Indexes {
     if (this.#upkeep.managerOf(this.#layout!)?.stored?.head.buildFrom === null) this.#table.shrink();
   };
 
-  #completeSet({ engine, indexSets }: Observed): StoredSet | undefined {
+  #completeSet({ indexes }: ReplicaReader): StoredSet | undefined {
     const layout = this.#layout!;
-    if ((indexSets.open.get(layout.prefix)?.size ?? 0) > OPEN_ROWS_MAX) this.#upkeep.update();
-    const stored = StoredSet.find(engine.store, indexSets, layout.prefix, layout.signature);
+    if ((indexes.open.get(layout.prefix)?.size ?? 0) > OPEN_ROWS_MAX) this.#upkeep.update();
+    const stored = StoredSet.find(indexes, layout.prefix, layout.signature);
     return stored?.head.buildFrom === null && hasSameDefaults(stored, layout) ? stored : undefined;
   }
 
   /** Returns undefined if there are too many. */
-  #exceptions(observed: Observed, stored: StoredSet): Exceptions | undefined {
+  #exceptions(replica: ReplicaReader, stored: StoredSet): Exceptions | undefined {
     const table = this.#table;
     const { touched } = table.hub.source;
-    if (touched === null) return this.#exceptionsOfStore(observed, stored);
+    if (touched === null) return this.#exceptionsOfStore(replica, stored);
     // Nothing else changes during a batch, so each of its queries adds only the rows that have changed since the last.
     let batch = this.#batches.get(touched);
     if (batch === undefined) {
-      batch = { exceptions: this.#exceptionsOfStore(observed, stored), cursor: table.cursor() };
+      batch = { exceptions: this.#exceptionsOfStore(replica, stored), cursor: table.cursor() };
       this.#batches.set(touched, batch);
     }
     const { exceptions, cursor } = batch;
@@ -200,18 +199,18 @@ export class Indexes {
     return exceptions;
   }
 
-  #exceptionsOfStore(observed: Observed, stored: StoredSet): Exceptions | undefined {
-    const ids = this.#staleIds(observed, stored);
+  #exceptionsOfStore(replica: ReplicaReader, stored: StoredSet): Exceptions | undefined {
+    const ids = this.#staleIds(replica, stored);
     return ids && new Map(ids.map((id) => [id, this.#table.lend(id)]));
   }
 
   /** Returns the exceptions besides those of a running batch, or undefined if there are too many. */
-  #staleIds({ engine, indexSets }: Observed, stored: StoredSet): string[] | undefined {
+  #staleIds(replica: ReplicaReader, stored: StoredSet): string[] | undefined {
     const { prefix } = this.#layout!;
-    const names = new Set([...stored.marks(), ...(indexSets.open.get(prefix) ?? [])]);
+    const names = new Set([...stored.marks(), ...(replica.indexes.open.get(prefix) ?? [])]);
     for (const path of this.#table.hub.source.overlaid(prefix))
       if (names.add(nameIn(path, prefix)).size > MARKS_MAX) break;
-    for (const removed of removedPrefixes(engine)) {
+    for (const removed of replica.removedPrefixes()) {
       if (removed.startsWith(prefix) && removed.includes('\0')) names.add(nameIn(removed, prefix));
       else if (removed.startsWith(prefix) || prefix.startsWith(removed)) return undefined;
     }
@@ -297,11 +296,11 @@ export class Indexes {
    * Returns true if the row has the values of its entry. It may lack them for a moment, until the view's next step has
    * reached the table. Throws `CorruptIndex` if the stored row lacks them too.
    */
-  #isInPlace({ engine }: Usable, fit: Fit, { values, parts, kinds }: Candidate, row: StoredRow | undefined): boolean {
+  #isInPlace({ replica }: Usable, fit: Fit, { values, parts, kinds }: Candidate, row: StoredRow | undefined): boolean {
     const isIt = (entry: IndexEntry): boolean =>
       entry.index === fit.number && entry.parts === parts && entry.kinds === kinds;
     if (row?.row !== undefined && entriesIn(fit, (name) => valueIn(row as ValidRow, name))?.some(isIt)) return true;
-    const stored = this.#layout!.contentsOf(engine, nameOfId(values.id), () => true);
+    const stored = this.#layout!.contentsOf(replica, nameOfId(values.id), () => true);
     // A corrupt record is no fault of the index.
     if (stored === null || stored.entries.some(isIt)) return false;
     throw new CorruptIndex();
@@ -309,10 +308,6 @@ export class Indexes {
 }
 
 const nameIn = (path: Path, prefix: Path): string => path.slice(prefix.length, path.indexOf('\0'));
-
-/** The prefixes of the large deletes in progress. See src/core/replica/data/pending-removals.ts. */
-const removedPrefixes = ({ store }: Engine): Path[] =>
-  Array.from(store.range('p', 'q'), ([, removal]) => new Reader(removal).byteStringBlob());
 
 /** Returns the first `count` matching rows after `after`, in order, without sorting all of them. */
 function firstOf(

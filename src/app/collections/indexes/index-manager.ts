@@ -8,15 +8,14 @@
  * and indexing the words that a large batch has deferred (word-index-manager.ts).
  * A step stores its progress with its entries, so a build continues after a crash.
  */
-import type { Engine } from '../../../../crdts/engine/engine.ts';
 import { endOfPrefix, keyPrefixOf } from '../../../../crdts/encoding/path.ts';
-import type { Observed } from '../../../api/store/space/context.ts';
-import { type IndexSets, MARKS_MAX, type WordBudget } from '../../../core/replica/data/index-sets.ts';
 import { newHeadKey, today } from './catalog.ts';
 import { type AcceptDefault, type Layout, NO_CONTENTS } from './layout.ts';
 import { withEarlierWords } from './signature.ts';
 import { CorruptIndex, StoredSet } from './stored-set.ts';
 import { WordIndexManager } from './word-index-manager.ts';
+import { MARKS_MAX, type WordBudget } from '../../../core/schema/index-keys.ts';
+import type { IndexStorage, ReplicaReader } from '../../../api/access/replica.ts';
 
 /** The work of one step, which takes about 10 ms. */
 const STEP_ROWS = 500;
@@ -35,8 +34,8 @@ export interface IndexManagerHost {
 
 export class IndexManager {
   readonly #layout: Layout;
-  readonly #engine: Engine;
-  readonly #sets: IndexSets;
+  readonly #replica: ReplicaReader;
+  readonly #sets: IndexStorage;
   readonly #host: IndexManagerHost;
   #stored: StoredSet | undefined;
   /** Undefined without `search`. */
@@ -48,14 +47,15 @@ export class IndexManager {
   #rebuildCount = 0;
 
   /** Takes over the stored set, if there is one. Writes nothing. */
-  constructor(layout: Layout, { engine, indexSets: sets }: Observed, host: IndexManagerHost) {
+  constructor(layout: Layout, replica: ReplicaReader, host: IndexManagerHost) {
+    const sets = replica.indexes;
     this.#host = host;
     this.#layout = layout;
-    this.#engine = engine;
+    this.#replica = replica;
     this.#sets = sets;
-    const stored = StoredSet.find(engine.store, sets, layout.prefix, layout.signature);
-    const outdated = layout.hasWords && StoredSet.find(engine.store, sets, layout.prefix, layout.baseSignature);
-    const earlier = StoredSet.find(engine.store, sets, layout.prefix, withEarlierWords(layout.baseSignature));
+    const stored = StoredSet.find(sets, layout.prefix, layout.signature);
+    const outdated = layout.hasWords && StoredSet.find(sets, layout.prefix, layout.baseSignature);
+    const earlier = StoredSet.find(sets, layout.prefix, withEarlierWords(layout.baseSignature));
     if (earlier !== undefined) sets.drop([earlier.key]);
     // `earlier` and `outdated` are this definition's sets with versions 2 and 1 of the index of words (signature.ts).
     // If `outdated` exists beside `stored`, an older release has run since `stored` was built. That release has left
@@ -69,8 +69,9 @@ export class IndexManager {
     if (this.#layout.hasWords) this.#words = new WordIndexManager(stored, this.#layout.indexes.length, this.#host.wake);
     this.#stale = stored.marks();
     this.#marked = new Set(this.#stale);
-    this.#sets.sets.get(stored.key)!.keeper = (names) =>
-      this.#host.withoutWrites(() => this.#index(stored, names, this.#sets.wordBudget));
+    this.#sets.keep(stored.key, (names) =>
+      this.#host.withoutWrites(() => this.#index(stored, names, this.#sets.wordBudget)),
+    );
   }
 
   /** The set, unless it has been dropped. It may be incomplete. */
@@ -122,10 +123,14 @@ export class IndexManager {
 
   #begin(): boolean {
     const { prefix, signature } = this.#layout;
-    const { store } = this.#engine;
-    const key = newHeadKey(store, this.#sets, prefix);
+    const key = newHeadKey(this.#sets, prefix);
     if (key === undefined) return false;
-    const stored = new StoredSet(store, key, { signature, buildFrom: prefix, usedDay: today(), defaults: [] });
+    const stored = new StoredSet(this.#sets.keys, key, {
+      signature,
+      buildFrom: prefix,
+      usedDay: today(),
+      defaults: [],
+    });
     stored.saveHead();
     this.#sets.add(key);
     this.#adopt(stored);
@@ -138,8 +143,7 @@ export class IndexManager {
     const names = new Set<string>();
     let next: string | null = null;
     let recordCount = 0;
-    // Unlike `records`, this passes corrupt records.
-    for (const [path] of this.#engine.storedRows(from, endOfPrefix(prefix))) {
+    for (const path of this.#replica.paths(from, endOfPrefix(prefix))) {
       const key = keyPrefixOf(path);
       const name = key.slice(prefix.length, -1);
       // A key with a further slash may belong to a nested collection.
@@ -168,7 +172,7 @@ export class IndexManager {
     };
     try {
       for (const name of names) {
-        const contents = this.#layout.contentsOf(this.#engine, name, accept);
+        const contents = this.#layout.contentsOf(this.#replica, name, accept);
         const { entries, searched } = contents ?? NO_CONTENTS;
         if (this.#layout.indexes.length > 0 || this.#layout.trash) stored.setEntries(name, entries);
         this.#words?.update(name, searched, budget);

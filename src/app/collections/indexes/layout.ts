@@ -18,7 +18,6 @@
  */
 import { readStored } from '../../../../crdts/errors/corruption.ts';
 import { DEADLINE_SUFFIX } from '../../../../crdts/deadlines/deadline-path.ts';
-import type { Engine } from '../../../../crdts/engine/engine.ts';
 import type { HearsayError } from '../../../../crdts/errors/error.ts';
 import { isPresent } from '../../../../crdts/handles/host.ts';
 import { endOfPrefix, keysPrefix, nameAt, parsePath, type Path, TYPE_BYTES } from '../../../../crdts/encoding/path.ts';
@@ -36,13 +35,14 @@ import { Ledger } from '../../../../crdts/stocks/stock-ledger.ts';
 import { counterValue } from '../../../../crdts/types/counter.ts';
 import { registerValue } from '../../../../crdts/types/register.ts';
 import type { Value } from '../../../../crdts/encoding/value.ts';
-import type { IndexEntry } from '../../../core/replica/data/index-sets.ts';
 import type { Column, Definition } from '../schema/definition.ts';
 import { outputsOf } from '../reading/rows.ts';
 import { POSITION, type Sorts, withTies } from '../queries/sorting.ts';
 import { isValid, type Reading, readingOf } from '../schema/validation.ts';
 import { kindOf, partOf } from './keys.ts';
 import { signatureOf, withWords } from './signature.ts';
+import type { IndexEntry } from '../../../core/schema/index-keys.ts';
+import type { ReplicaReader } from '../../../api/access/replica.ts';
 
 /** The parts of one key. It leaves room below the limit of a store for the prefixes of a set and of a space. */
 export const PARTS_BYTES_MAX = 1_500;
@@ -121,10 +121,10 @@ export class Layout {
   }
 
   /** Returns `NO_CONTENTS` if queries show no such row, or null if the row is irregular. */
-  contentsOf(engine: Engine, name: string, accept: AcceptDefault): Contents | null {
+  contentsOf(replica: ReplicaReader, name: string, accept: AcceptDefault): Contents | null {
     try {
       const map = `${this.prefix}${name}\0${TYPE_BYTES.map}`;
-      const values = name === '' ? undefined : readStored(map, () => this.#valuesOf(engine, map, accept));
+      const values = name === '' ? undefined : readStored(map, () => this.#valuesOf(replica, map, accept));
       if (values === undefined) return NO_CONTENTS;
       if (values === IRREGULAR) return null;
       values.set('id', idOfName(name));
@@ -154,20 +154,24 @@ export class Layout {
    * It must give the same values as `RowReader.decode` (src/app/collections/reading/rows.ts), or an index and a scan
    * would disagree.
    */
-  #valuesOf(engine: Engine, map: Path, accept: AcceptDefault): Map<string, unknown> | undefined | typeof IRREGULAR {
+  #valuesOf(
+    replica: ReplicaReader,
+    map: Path,
+    accept: AcceptDefault,
+  ): Map<string, unknown> | undefined | typeof IRREGULAR {
     let isExpiring = false;
-    const whole = engine.wholeRows?.rowAt(map);
+    const whole = replica.rowAt(map);
     const read = (suffix: Path): readonly Entry[] => {
       const row =
         whole === undefined
-          ? engine.read(map + suffix)
+          ? replica.read(map + suffix)
           : (whole.records[whole.suffixes.indexOf(suffix)] ?? EMPTY_RECORD);
       const entries = row.summary ?? row.entries;
       isExpiring ||= expiryOf(entries) !== 0;
       return entries;
     };
     if (!read(ID_SUFFIX).some(({ kind }) => kind === 'live')) return undefined;
-    if (engine.mayHaveDeadlines && expiryOf(read(DEADLINE_SUFFIX)) !== 0) return IRREGULAR;
+    if (replica.mayHaveDeadlines && expiryOf(read(DEADLINE_SUFFIX)) !== 0) return IRREGULAR;
     const values = new Map<string, unknown>();
     for (const { column, suffix, isIndexed } of this.#fields) {
       if (column.type === 'counter') {
@@ -175,11 +179,11 @@ export class Layout {
         continue;
       }
       if (column.type === 'stock') {
-        values.set(column.name, stockAt(engine, map + suffix));
+        values.set(column.name, stockAt(replica, map + suffix));
         continue;
       }
       if (column.type === 'set') {
-        const elements = elementsAt(engine, map + suffix);
+        const elements = elementsAt(replica, map + suffix);
         if (elements === IRREGULAR) return IRREGULAR;
         values.set(column.name, outputsOf(column, elements, []));
         continue;
@@ -223,18 +227,18 @@ function indexOf(definition: Definition, declared: Sorts, number: number): Index
   };
 }
 
-function elementsAt(engine: Engine, prefix: Path): Value[] | typeof IRREGULAR {
+function elementsAt(replica: ReplicaReader, prefix: Path): Value[] | typeof IRREGULAR {
   const elements: Value[] = [];
-  for (const [path, { entries }] of engine.records(prefix, endOfPrefix(prefix))) {
+  for (const [path, { entries }] of replica.records(prefix, endOfPrefix(prefix))) {
     if (!isPresent(path, entries, 0)) continue;
     if (expiryOf(entries) !== 0 || elements.push(parsePath(path).element as Value) > ELEMENTS_MAX) return IRREGULAR;
   }
   return elements;
 }
 
-function stockAt(engine: Engine, map: Path): number {
+function stockAt(replica: ReplicaReader, map: Path): number {
   const scan = (start: Path, end: Path): [Path, readonly Entry[]][] =>
-    Array.from(engine.records(start, end), ([path, row]) => [path, row.summary ?? row.entries]);
+    Array.from(replica.records(start, end), ([path, row]) => [path, row.summary ?? row.entries]);
   return Number(new Ledger({ scan }, map).amount);
 }
 

@@ -7,10 +7,7 @@
  */
 import { hasCode } from '../../../../crdts/errors/error.ts';
 import { endOfPrefix, keysPrefix, type Path } from '../../../../crdts/encoding/path.ts';
-import type { IndexesFeature } from '../../../api/store/features/feature.ts';
-import type { IndexedSpace } from '../../../api/store/space/context.ts';
 import { INDEX_ENTRIES_MAX, type IndexAnswer, type IndexRequest } from '../../../api/types/api-indexes.ts';
-import type { Replica } from '../../../core/replica/replica.ts';
 import type { Definition } from '../schema/definition.ts';
 import type { QueryPlan } from '../queries/query-plan.ts';
 import type { ValidRow } from '../queries/row-list.ts';
@@ -20,6 +17,9 @@ import { idOfName, Layout } from './layout.ts';
 import { wayOf } from './search.ts';
 import { CorruptIndex, type StoredSet } from './stored-set.ts';
 import { type Upkeep, upkeepIn } from './upkeep.ts';
+import type { IndexesFeature } from '../../../api/access/features.ts';
+import type { IndexedSpace } from '../../../api/access/space.ts';
+import type { ReplicaReader } from '../../../api/access/replica.ts';
 
 /** Reading a collection with fewer records costs about as much as using its index. */
 const SMALL_RECORDS = 100;
@@ -55,7 +55,7 @@ export const keepIndexes = (space: IndexedSpace, definitions: readonly Definitio
 
 export class MemberIndexes implements IndexesFeature {
   readonly #space: IndexedSpace;
-  readonly #replica: Replica;
+  readonly #replica: ReplicaReader;
   readonly #definitions: readonly Definition[];
   /** The collections of the rules that have no rows so far. */
   readonly #empty: Set<Layout>;
@@ -66,11 +66,11 @@ export class MemberIndexes implements IndexesFeature {
 
   constructor(space: IndexedSpace, definitions: readonly Definition[]) {
     this.#space = space;
-    this.#replica = space.context.observed as Replica;
+    this.#replica = space.shared.replica as ReplicaReader;
     this.#definitions = definitions.filter(({ indexes, search }) => indexes.length + search.length > 0);
     this.#empty = new Set(this.#definitions.map(layoutOf));
     // It also deletes the indexes that the app had before.
-    if (this.#replica.indexSets.sets.size > 0) this.#upkeep = upkeepIn(space);
+    if (this.#replica.indexes.sets.size > 0) this.#upkeep = upkeepIn(space);
     this.pathsChanged(null);
   }
 
@@ -105,7 +105,7 @@ export class MemberIndexes implements IndexesFeature {
   }
 
   hasMoreRecords(prefix: Path, count: number): boolean {
-    for (const _ of this.#replica.engine.storedRows(prefix, endOfPrefix(prefix))) if (--count < 0) return true;
+    for (const _ of this.#replica.paths(prefix, endOfPrefix(prefix))) if (--count < 0) return true;
     return false;
   }
 
@@ -130,9 +130,8 @@ export class MemberIndexes implements IndexesFeature {
   }
 
   #unindexed({ prefix }: Layout, stored: StoredSet): Set<string> | undefined {
-    const { indexSets, removals } = this.#replica;
-    const names = [...stored.marks(), ...(indexSets.open.get(prefix) ?? [])];
-    for (const { prefix: removed } of removals.notes.all) {
+    const names = [...stored.marks(), ...(this.#replica.indexes.open.get(prefix) ?? [])];
+    for (const removed of this.#replica.removedPrefixes()) {
       const rest = removed.startsWith(prefix) ? removed.slice(prefix.length) : undefined;
       if (rest?.includes('\0')) names.push(rest.slice(0, rest.indexOf('\0')));
       // A key with a further slash is no row.

@@ -1,5 +1,5 @@
 /**
- * The stored keys of one index set. src/core/replica/data/index-sets.ts lists them.
+ * The stored keys of one index set. src/core/schema/index-keys.ts lists them.
  *
  * No peer has a copy of these values, so each starts with a checksum of itself and its key.
  *
@@ -8,20 +8,20 @@
 import { fromByteString, toByteString, Writer } from '../../../../crdts/encoding/bytes.ts';
 import type { Path } from '../../../../crdts/encoding/path.ts';
 import { NO_BYTES } from '../../../../crdts/records/record.ts';
-import type { Key, OrderedStore, RangeOptions } from '../../../../crdts/ordered/store.ts';
+import type { Key, RangeOptions } from '../../../../crdts/ordered/store.ts';
 import { endOfKeys } from '../../../../crdts/ordered/stored-map.ts';
+import { hashOf } from '../../../../crdts/encoding/text-hashes.ts';
 import {
   CHECKSUM_BYTES,
   type IndexEntry,
-  type IndexSets,
   keysOfSet,
   MARKS_MAX,
   PREFIX_AT,
   unpackEntries,
   unpackWords,
   type WordList,
-} from '../../../core/replica/data/index-sets.ts';
-import { hashOf } from '../../../../crdts/encoding/text-hashes.ts';
+} from '../../../core/schema/index-keys.ts';
+import type { IndexKeys, IndexStorage } from '../../../api/access/replica.ts';
 
 export interface Head {
   /** See signature.ts. */
@@ -56,7 +56,7 @@ function opened(key: Key, value: Uint8Array): string {
 }
 
 /** Returns undefined if the head is absent or corrupt. */
-export function readHead(store: OrderedStore, key: Key): Head | undefined {
+export function readHead(store: IndexKeys, key: Key): Head | undefined {
   const value = store.get(key);
   try {
     return value && (JSON.parse(new TextDecoder().decode(fromByteString(opened(key, value)))) as Head);
@@ -68,10 +68,10 @@ export function readHead(store: OrderedStore, key: Key): Head | undefined {
 export class StoredSet {
   readonly key: Key;
   readonly head: Head;
-  readonly #store: OrderedStore;
+  readonly #store: IndexKeys;
   readonly #keys: Key;
 
-  constructor(store: OrderedStore, key: Key, head: Head) {
+  constructor(store: IndexKeys, key: Key, head: Head) {
     this.key = key;
     this.head = head;
     this.#store = store;
@@ -79,7 +79,7 @@ export class StoredSet {
   }
 
   /** Returns the valid set of a collection with this signature, if there is one. */
-  static find(store: OrderedStore, { sets }: IndexSets, prefix: Path, signature: string): StoredSet | undefined {
+  static find({ keys: store, sets }: IndexStorage, prefix: Path, signature: string): StoredSet | undefined {
     for (const key of sets.keys()) {
       const head = key.slice(PREFIX_AT) === prefix ? readHead(store, key) : undefined;
       if (head?.signature === signature) return new StoredSet(store, key, head);

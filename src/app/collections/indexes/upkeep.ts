@@ -5,26 +5,26 @@
  *
  * Work is done one step at a time, and the next step waits until the last one is durable. So the disk sets the pace.
  */
-import type { IndexedSpace, Observed, SpaceContext } from '../../../api/store/space/context.ts';
 import { soon } from '../../../platform/system/timers.ts';
-import { hostOf } from '../../../../crdts/handles/host-owner.ts';
-import type { Source } from '../../live/source.ts';
+import { type Source, sourceIn } from '../../live/source.ts';
 import { SETS_MAX, sweep, today } from './catalog.ts';
 import { IndexManager, type IndexManagerHost } from './index-manager.ts';
 import type { Layout } from './layout.ts';
 import { throughStalls } from '../../../platform/system/stalled-waits.ts';
+import type { IndexedSpace, SharedSpace } from '../../../api/access/space.ts';
+import type { ReplicaReader } from '../../../api/access/replica.ts';
 
-const upkeeps = new WeakMap<SpaceContext, Upkeep>();
+const upkeeps = new WeakMap<SharedSpace, Upkeep>();
 const followed = new WeakSet<Source>();
 
 /** A member's rules and its program share it. */
 export function upkeepIn(space: IndexedSpace): Upkeep {
-  if (!upkeeps.has(space.context)) upkeeps.set(space.context, new Upkeep(space));
-  return upkeeps.get(space.context) as Upkeep;
+  if (!upkeeps.has(space.shared)) upkeeps.set(space.shared, new Upkeep(space));
+  return upkeeps.get(space.shared) as Upkeep;
 }
 
 export function upkeepOf(source: Source): Upkeep {
-  const upkeep = upkeepIn({ context: hostOf(source.store).context!, flush: () => source.store.flush() });
+  const upkeep = upkeepIn({ shared: source.shared, flush: () => source.store.flush() });
   if (!followed.has(source)) source.onStep(() => upkeep.changed());
   followed.add(source);
   return upkeep;
@@ -38,7 +38,7 @@ export class Upkeep {
   readonly #layouts = new Map<string, Layout>();
   readonly #managers = new Map<string, IndexManager>();
   /** The replica that the managers belong to. */
-  #replica: Observed | undefined;
+  #replica: ReplicaReader | undefined;
   /** Called once, when no work is left. */
   readonly #whenIdle = new Set<() => void>();
   #isRunning = false;
@@ -52,28 +52,23 @@ export class Upkeep {
     this.wake();
   }
 
-  get observed(): Observed | undefined {
-    return this.#space.context.observed;
-  }
-
-  /** Undefined in a space that no program has used, where nothing can write. */
-  get #source(): Source | undefined {
-    return this.#space.context.observer as Source | undefined;
+  get replica(): ReplicaReader | undefined {
+    return this.#space.shared.replica;
   }
 
   get #isClosed(): boolean {
-    return this.#isStopped || this.#source?.isClosed === true;
+    return this.#isStopped || sourceIn(this.#space.shared)?.isClosed === true;
   }
 
   readonly #host: IndexManagerHost = {
-    withoutWrites: (run) => (this.#source ? this.#source.withoutWrites(run) : run()),
+    withoutWrites: (run) => this.#space.shared.withoutWrites(run),
     wake: () => this.wake(),
   };
 
   /** Call after the space has changed. */
   changed(): void {
     const replica = this.#attach();
-    if (replica && (replica.indexSets.sets.size !== this.#idleSetCount || today() !== this.#idleDay)) this.wake();
+    if (replica && (replica.indexes.sets.size !== this.#idleSetCount || today() !== this.#idleDay)) this.wake();
   }
 
   /** Ends the background work for good. */
@@ -99,18 +94,17 @@ export class Upkeep {
   update(): void {
     const replica = this.#attach();
     // A write rule runs in the middle of the replica's work.
-    if (replica?.rules?.runner.isRunning === true || this.#isClosed) return;
+    if (replica?.isInRule === true || this.#isClosed) return;
     try {
-      replica?.indexSets.update();
+      replica?.indexes.update();
     } catch {
       // The storage has failed, and reports that itself. The rows still count as changed.
     }
   }
 
   /** Gives each layout a manager, and returns the replica. Returns undefined if this tab cannot write to it. */
-  #attach(): Observed | undefined {
-    const { observed } = this;
-    const replica = observed?.isMirror === true ? undefined : observed;
+  #attach(): ReplicaReader | undefined {
+    const replica = this.replica?.isMirror === true ? undefined : this.replica;
     if (replica !== this.#replica) {
       this.#replica = replica;
       this.#managers.clear();
@@ -146,7 +140,7 @@ export class Upkeep {
     }
     this.#isRunning = false;
     this.#idleDay = today();
-    this.#idleSetCount = this.#replica?.indexSets.sets.size ?? 0;
+    this.#idleSetCount = this.#replica?.indexes.sets.size ?? 0;
     const callbacks = [...this.#whenIdle];
     this.#whenIdle.clear();
     for (const done of callbacks) done();
@@ -158,6 +152,6 @@ export class Upkeep {
     for (const manager of this.#managers.values()) if (manager.step()) return true;
     // Writes may be waiting for another collection's build, and nothing waits for words.
     for (const manager of this.#managers.values()) if (manager.stepWords()) return true;
-    return sweep(replica.engine.store, replica.indexSets);
+    return sweep(replica.indexes);
   }
 }

@@ -10,11 +10,11 @@
  * The wildcards are stored keys, so changing one needs a new `WORDS_VERSION` (signature.ts).
  */
 import { endOfKeys } from '../../../../crdts/ordered/stored-map.ts';
-import type { WordBudget } from '../../../core/replica/data/index-sets.ts';
 import { keysIn, textsIn } from '../search/words.ts';
 import { partOf } from './keys.ts';
 import { idOfName, isSearchableId } from './layout.ts';
 import type { StoredSet } from './stored-set.ts';
+import type { WordBudget } from '../../../core/schema/index-keys.ts';
 
 /** Each wildcard starts with this, and no word does. */
 export const WILDCARD = ' ';

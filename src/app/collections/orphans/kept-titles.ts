@@ -14,13 +14,11 @@
 import { hasCode } from '../../../../crdts/errors/error.ts';
 import { suffixOf } from '../../../../crdts/rows/row-layout.ts';
 import { registerValue } from '../../../../crdts/types/register.ts';
-import { LocalState } from '../../../api/store/space/local-state.ts';
-import { refusalsOf } from '../../../api/store/space/refusals.ts';
 import { onRights, rightsOf } from '../../live/rights.ts';
-import { hostOf } from '../../../../crdts/handles/host-owner.ts';
 import type { Source } from '../../live/source.ts';
 import type { Table } from '../reading/table.ts';
 import { coversKey } from '../../../core/cluster/prefixes.ts';
+import type { LocalState } from '../../../api/access/local.ts';
 
 /**
  * The most titles per collection, and the most characters per title. Each new title rewrites all titles of its
@@ -45,10 +43,9 @@ export class KeptTitles {
   constructor(table: Table) {
     const { definition, hub } = table;
     this.#table = table;
-    const mayKeep = definition.title !== undefined && hub.source.isLeaf;
-    const refusals = refusalsOf(mayKeep ? hostOf(hub.source.store).context : undefined);
-    this.#state = new LocalState(refusals, 'titles');
-    this.#isKeeping = refusals.isOfLeaf;
+    const { isLeaf, shared } = hub.source;
+    this.#state = shared.localState('titles');
+    this.#isKeeping = definition.title !== undefined && isLeaf && shared.refusals.isOfLeaf;
     if (!this.#isKeeping) return;
     KeptTitles.#followRights(hub.source.store, new WeakRef(this));
     this.#storeSoon();

@@ -16,15 +16,14 @@
  * A periodic *sweep* removes a copy once the leaf is in sync and lists nothing for that row, or once the user may no
  * longer read it.
  */
-import { copiesIn, copyIn, isReturned, type StoredCopy, storedCopy } from '../../../api/store/space/moved-copies.ts';
-import { type Refusals, refusalsOf } from '../../../api/store/space/refusals.ts';
 import { idle } from '../../../platform/system/timers.ts';
 import { rightsOf } from '../../live/rights.ts';
-import { hostOf } from '../../../../crdts/handles/host-owner.ts';
 import type { Table } from '../reading/table.ts';
 import { copyOfRow, type PartsOf } from './row-copy.ts';
 import { UndoneMoves } from './undone-moves.ts';
 import { coversKey } from '../../../core/cluster/prefixes.ts';
+import { copiesIn, copyIn, isReturned, type StoredCopy, storedCopy } from '../../local/moved-copies.ts';
+import type { SharedSpace } from '../../../api/access/space.ts';
 
 /**
  * The limits on the copies of one collection. A row that is moved beyond them gets no copy, or an incomplete one.
@@ -44,7 +43,7 @@ const SWEEP_MS = 5_000;
 export class MovedRows {
   readonly #table: Table;
   readonly #partsOf: PartsOf;
-  readonly #refusals: Refusals;
+  readonly #shared: SharedSpace;
   readonly #undone: UndoneMoves;
   /** The ids of the rows that were moved in this turn of the event loop, and have yet to be copied. */
   readonly #moved = new Set<string>();
@@ -55,8 +54,8 @@ export class MovedRows {
   constructor(table: Table, partsOf: PartsOf) {
     this.#table = table;
     this.#partsOf = partsOf;
-    this.#refusals = refusalsOf(hostOf(table.hub.source.store).context);
-    this.#undone = new UndoneMoves(table, this.#refusals, (id) => this.keep(id));
+    this.#shared = table.hub.source.shared;
+    this.#undone = new UndoneMoves(table, (id) => this.keep(id));
     this.#sweepLater();
   }
 
@@ -81,13 +80,13 @@ export class MovedRows {
       const others = bytes - (this.#sizes.get(key) ?? 0);
       if (!this.#sizes.has(key) && (this.#sizes.size >= COPIES_MAX || bytes >= BYTES_MAX)) continue;
       const copy = copyOfRow({ table, id }, this.#partsOf, BYTES_MAX - others, WITH_DOCUMENTS_BYTES_MAX - others);
-      const stored = storedCopy(key, copy, isReturned(this.#refusals, key));
+      const stored = storedCopy(key, copy, isReturned(this.#shared, key));
       bytes = others + stored.bytes.length;
       this.#sizes.set(key, stored.bytes.length);
       copies.push(stored);
     }
     this.#sweepLater();
-    if (copies.length > 0) await copiesIn(this.#refusals).change([], copies);
+    if (copies.length > 0) await copiesIn(this.#shared).change([], copies);
   }
 
   #sweepLater(): void {
@@ -106,18 +105,18 @@ export class MovedRows {
     const { definition, hub } = this.#table;
     const isOwn = ({ key }: StoredCopy): boolean => key.slice(0, key.lastIndexOf('/')) === definition.name;
     await this.#undone.decide(SWEEP_MS);
-    const copies = copiesIn(this.#refusals).all().filter(isOwn);
+    const copies = copiesIn(this.#shared).all().filter(isOwn);
     this.#sizes = new Map(copies.map(({ key, bytes }) => [key, bytes.length]));
     if (copies.length + this.#undone.undecided.size === 0) return;
     this.#sweepLater();
     const { sync, leaf, local } = hub.source.store.status();
-    const needed = new Set([...this.#refusals.list.map(({ key }) => key), ...this.#undone.undecided.keys()]);
+    const needed = new Set([...this.#shared.refusals.list.map(({ key }) => key), ...this.#undone.undecided.keys()]);
     const isOver = ({ key, atMs }: StoredCopy): boolean =>
       sync === 'in sync' && leaf?.onlyHere === 0 && !needed.has(key) && Math.abs(Date.now() - atMs) >= SWEEP_MS;
     const readable = (local?.state ?? 'held') === 'held' ? (rightsOf(hub.source.store)?.read ?? ['']) : [];
     const isForbidden = (copy: StoredCopy): boolean =>
       !readable.includes('') && copyIn(copy).records.some(({ key }) => !coversKey(readable, key));
     const ended = copies.filter((copy) => isOver(copy) || isForbidden(copy));
-    if (ended.length > 0) await copiesIn(this.#refusals).change(ended);
+    if (ended.length > 0) await copiesIn(this.#shared).change(ended);
   }
 }

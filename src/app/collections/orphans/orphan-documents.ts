@@ -21,28 +21,28 @@
  *   chunks without a row. So the document is listed, but it is never removed.
  */
 import { documentOf, isMarker, isRootMarker } from '../../../../crdts/documents/chunk-path.ts';
-import { Clock } from '../../../../crdts/causality/clock.ts';
+import { Clock, clockFrom } from '../../../../crdts/causality/clock.ts';
 import type { Actor } from '../../../../crdts/causality/dot.ts';
 import { endOfPrefix, keyPrefix, nameAt, parsePath, type Path } from '../../../../crdts/encoding/path.ts';
 import { type Entry, NO_BYTES, ofKind } from '../../../../crdts/records/record.ts';
 import { ID_SUFFIX, PURGED_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
 import { encodeValue, removeRecord } from '../../../../crdts/types/register.ts';
 import type { Observed } from '../../../api/store/space/context.ts';
-import { type Refusals, refusalsOf } from '../../../api/store/space/refusals.ts';
 import { unsentIn } from '../../../api/store/space/withheld-items.ts';
 import { NODES, recordOf } from '../../../core/cluster/node-record.ts';
 import { idOf } from '../../../core/cluster/notices.ts';
-import { ORPHAN_DOCUMENT_REASON } from '../../../core/replica/outcomes/stored-refusals.ts';
 import { hostOf } from '../../../../crdts/handles/host-owner.ts';
 import { isMissing, isPurged } from '../../../core/schema/row-state.ts';
+import { ORPHAN_DOCUMENT_REASON } from '../../../core/cluster/notices.ts';
 import { isAbsent, isOverdue } from './orphan-files.ts';
-import { ownEventsOf } from './orphan-rows.ts';
 import type { Orphan, OrphanFinder } from './orphans.ts';
 import { parentsOf } from '../relations/parents.ts';
 import { belongingsOf } from '../relations/relations.ts';
 import { SavedReferences } from './saved-references.ts';
 import { rowKeysOf } from '../schema/schema.ts';
 import type { Table } from '../reading/table.ts';
+import type { Refusals } from '../../../api/access/local.ts';
+import type { ReplicaReader } from '../../../api/access/replica.ts';
 
 /** The most events of this leaf that `search` looks up in one turn of the event loop. */
 const TURN_DOTS = 2_000;
@@ -58,7 +58,7 @@ export class OrphanDocuments implements OrphanFinder {
   hasNews = false;
   readonly #table: Table;
   readonly #refusals: Refusals;
-  #observed: Observed | undefined;
+  #replica: ReplicaReader | undefined;
   /** All events of this leaf, as of this turn's `search`. */
   #own = new Clock();
   /** The events of this leaf that have yet to be searched for chunks. */
@@ -76,26 +76,26 @@ export class OrphanDocuments implements OrphanFinder {
 
   constructor(table: Table) {
     this.#table = table;
-    this.#refusals = refusalsOf(hostOf(table.hub.source.store).context);
-    this.#saved = new SavedReferences(this.#refusals, table.definition.name, 'chunks');
+    this.#refusals = table.hub.source.shared.refusals;
+    this.#saved = new SavedReferences(table.hub.source.shared, table.definition.name, 'chunks');
   }
 
   get isSearching(): boolean {
     return !this.#unsearched.isEmpty;
   }
 
-  restart(observed: Observed): void {
-    this.#unsearched = ownEventsOf(observed);
+  restart(replica: ReplicaReader): void {
+    this.#unsearched = clockFrom(replica.ownEvents());
   }
 
-  search(observed: Observed): Path[] {
-    this.#own = ownEventsOf(observed);
+  search(replica: ReplicaReader): Path[] {
+    this.#own = clockFrom(replica.ownEvents());
     this.#isLeaf.clear();
     // On the first use of the collection, all events that members already have count as saved.
-    if (!this.#saved.load() && this.#observed === undefined)
-      this.#saved.add(this.#own.minus(unsentIn(observed.engine.store) ?? new Clock()));
-    this.#observed = observed;
-    const paths = observed.engine.walk(this.#unsearched, TURN_DOTS).map(({ path }) => path);
+    if (!this.#saved.load() && this.#replica === undefined)
+      this.#saved.add(this.#own.minus(clockFrom(replica.unsentEvents())));
+    this.#replica = replica;
+    const paths = replica.walk(this.#unsearched, TURN_DOTS).map(({ path }) => path);
     return paths.filter((path) => path.startsWith(this.#table.prefix) && documentOf(path) !== null);
   }
 
@@ -198,16 +198,10 @@ export class OrphanDocuments implements OrphanFinder {
 
   /**
    * Whether the actor may belong to a leaf. This leaf may lack the node records of other leaves, so every actor counts
-   * that is not known to be a member's. A follower tab has no identity in memory, so this reads the stored node
-   * records.
+   * that is not known to be a member's.
    */
   #mayBeLeaf(actor: Actor): boolean {
-    if (!this.#isLeaf.has(actor)) {
-      const isOfMember = [...this.#observed!.engine.records(NODES, endOfPrefix(NODES))]
-        .map(([path, row]) => recordOf(path.slice(NODES.length), row))
-        .some((node) => node?.entry.role === 'member' && node.runs.some((run) => run.actor === actor));
-      this.#isLeaf.set(actor, !isOfMember);
-    }
+    if (!this.#isLeaf.has(actor)) this.#isLeaf.set(actor, !this.#replica!.isMember(actor));
     return this.#isLeaf.get(actor)!;
   }
 }

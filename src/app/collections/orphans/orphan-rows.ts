@@ -27,17 +27,13 @@
  * A row whose parent is still stored is not listed, even if that parent is an orphan itself, because the row is not
  * lost while the parent is there. Neither is a row that a trash hides, or one that the undo of a delete has restored.
  */
-import { Clock } from '../../../../crdts/causality/clock.ts';
+import { Clock, clockFrom } from '../../../../crdts/causality/clock.ts';
 import { removalsUnder } from '../../../../crdts/handles/host.ts';
 import { endOfName, type Path } from '../../../../crdts/encoding/path.ts';
 import { type Entry, ofKind, TOMBSTONE } from '../../../../crdts/records/record.ts';
 import { ID_SUFFIX, PURGED_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
 import { isEntered } from '../../../../crdts/causality/timestamp.ts';
 import { rivals } from '../../../../crdts/types/register.ts';
-import type { Observed } from '../../../api/store/space/context.ts';
-import { type Refusals, refusalsOf } from '../../../api/store/space/refusals.ts';
-import { savedIdentity } from '../../../core/cluster/identity.ts';
-import { pathOfNode, recordOf } from '../../../core/cluster/node-record.ts';
 import { dotOfId, idOf } from '../../../core/cluster/notices.ts';
 import { hostOf } from '../../../../crdts/handles/host-owner.ts';
 import { mapAt } from '../../../core/schema/row-records.ts';
@@ -57,6 +53,8 @@ import { belongingsOf, HIDDEN_REASON, isOrphanReason, mapOf, ORPHAN_REASON } fro
 import { recordsUnder } from './row-records.ts';
 import { SavedReferences } from './saved-references.ts';
 import type { Table } from '../reading/table.ts';
+import type { Refusals } from '../../../api/access/local.ts';
+import type { ReplicaReader } from '../../../api/access/replica.ts';
 
 /** The most events of this leaf that `search` looks up in one turn of the event loop. */
 const TURN_DOTS = 2_000;
@@ -85,24 +83,24 @@ export class OrphanRows implements OrphanFinder {
 
   constructor(table: Table) {
     this.#table = table;
-    this.#refusals = refusalsOf(hostOf(table.hub.source.store).context);
-    this.#saved = new SavedReferences(this.#refusals, table.definition.name);
-    this.#late = new SavedReferences(this.#refusals, table.definition.name, 'late');
+    this.#refusals = table.hub.source.shared.refusals;
+    this.#saved = new SavedReferences(table.hub.source.shared, table.definition.name);
+    this.#late = new SavedReferences(table.hub.source.shared, table.definition.name, 'late');
   }
 
   get isSearching(): boolean {
     return !this.#unsearched.isEmpty;
   }
 
-  restart(observed: Observed): void {
-    this.#unsearched = ownEventsOf(observed);
+  restart(replica: ReplicaReader): void {
+    this.#unsearched = clockFrom(replica.ownEvents());
   }
 
-  search(observed: Observed): Path[] {
-    this.#own = ownEventsOf(observed);
+  search(replica: ReplicaReader): Path[] {
+    this.#own = clockFrom(replica.ownEvents());
     this.#saved.load();
     this.#late.load();
-    return observed.engine.walk(this.#unsearched, TURN_DOTS).map(({ path }) => path);
+    return replica.walk(this.#unsearched, TURN_DOTS).map(({ path }) => path);
   }
 
   suspectsAt(path: Path): string[] {
@@ -257,14 +255,3 @@ export class OrphanRows implements OrphanFinder {
 }
 
 const hasTrash = ({ parent }: Reference): boolean => parent.trash !== undefined;
-
-/**
- * Returns the events of all runs of this leaf. A follower tab has no identity in memory, so this reads the stored one.
- */
-export function ownEventsOf({ engine }: Observed): Clock {
-  const node = savedIdentity(engine.store)?.node ?? '';
-  const own = new Clock();
-  for (const { actor } of recordOf(node, engine.storedRecord(pathOfNode(node)))?.runs ?? [])
-    if (engine.clock.max(actor) > 0) own.add(actor, 1, engine.clock.max(actor));
-  return own;
-}

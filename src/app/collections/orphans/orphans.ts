@@ -39,17 +39,14 @@ import type { Host } from '../../../../crdts/handles/host.ts';
 import type { Path } from '../../../../crdts/encoding/path.ts';
 import { hashOf } from '../../../../crdts/encoding/text-hashes.ts';
 import type { Edit } from '../../../../crdts/records/records.ts';
-import type { Observed } from '../../../api/store/space/context.ts';
-import { type LocalItems, LocalState } from '../../../api/store/space/local-state.ts';
-import { type Refusals, refusalsOf, type StoredRefusal } from '../../../api/store/space/refusals.ts';
-import { digits } from '../../../core/cluster/notices.ts';
-import { BLANK } from '../../../core/replica/outcomes/stored-refusals.ts';
+import { digits, BLANK, type StoredRefusal } from '../../../core/cluster/notices.ts';
 import { idle, soon, type Timer } from '../../../platform/system/timers.ts';
 import { Cursor } from '../../live/hub.ts';
-import { hostOf } from '../../../../crdts/handles/host-owner.ts';
 import type { Source } from '../../live/source.ts';
 import { unrecorded } from '../../live/unrecorded.ts';
 import type { Table } from '../reading/table.ts';
+import type { LocalItems, Refusals, LocalState } from '../../../api/access/local.ts';
+import type { ReplicaReader } from '../../../api/access/replica.ts';
 
 /** The most suspects that are examined in one turn of the event loop, so that the app stays responsive. */
 const TURN_SUSPECTS = 200;
@@ -87,12 +84,12 @@ export interface Orphan {
 /** Finds one kind of orphan in one collection. The finder chooses the ids, such as a row's id or a file's key. */
 export interface OrphanFinder {
   /** Begins a search of the stored records. It is called when the changed records are not known, as at the start. */
-  restart(observed: Observed): void;
+  restart(replica: ReplicaReader): void;
   /**
    * Returns the next paths of that search, if any. It is called in every turn, before `find`, so a finder can also
    * refresh its state here.
    */
-  search(observed: Observed): Path[];
+  search(replica: ReplicaReader): Path[];
   /** Whether the search has more paths to return. */
   readonly isSearching: boolean;
   /** Returns the ids of everything that a change of the record at `path` may have turned into an orphan. */
@@ -154,8 +151,8 @@ export class Orphans {
   constructor(table: Table, finder: OrphanFinder) {
     this.#finder = finder;
     this.#source = table.hub.source;
-    this.#refusals = refusalsOf(hostOf(this.#source.store).context);
-    this.#state = new LocalState(this.#refusals, 'orphan');
+    this.#refusals = this.#source.shared.refusals;
+    this.#state = this.#source.shared.localState('orphan');
     this.#cursor = new Cursor(table.hub, table.prefix);
     followWeakly(this.#cursor, this.#wake);
     this.#schedule('soon');
@@ -173,11 +170,11 @@ export class Orphans {
 
   #run(): void {
     this.#due = undefined;
-    const observed = hostOf(this.#source.store).context?.observed;
-    if (this.#source.isClosed || observed === undefined) return;
+    const { replica } = this.#source.shared;
+    if (this.#source.isClosed || replica === undefined) return;
     try {
       // While the store is loading or lacks the causes of some records, a parent may only seem to be missing.
-      if (this.#source.isSettled && !this.#source.isLoading && !observed.engine.isWidened) return this.#work(observed);
+      if (this.#source.isSettled && !this.#source.isLoading && !replica.isWidened) return this.#work(replica);
     } catch {
       // The store has failed, has a corrupt record, or is moving to another tab. The store reports that itself, so this
       // class only tries again later.
@@ -186,14 +183,14 @@ export class Orphans {
   }
 
   /** Does one turn: collects new suspects, examines up to `TURN_SUSPECTS` of them, and schedules the next turn. */
-  #work(observed: Observed): void {
+  #work(replica: ReplicaReader): void {
     const receipts = this.#receipts();
     this.#cursor.pull((paths) => {
-      if (paths === null) this.#finder.restart(observed);
+      if (paths === null) this.#finder.restart(replica);
       else this.#suspect(paths);
       this.#areReceiptsDue = true;
     });
-    this.#suspect(this.#finder.search(observed));
+    this.#suspect(this.#finder.search(replica));
     for (const id of this.#areReceiptsDue ? receipts.keys() : []) this.#suspects.add(id);
     // A receipt may be gone before the list of refusals has reported that change.
     for (const id of this.#withReceipt) if (!receipts.has(id)) this.#suspects.add(id);
@@ -301,7 +298,7 @@ export class Orphans {
 
   #remove({ removal }: Orphan): void {
     if (removal === undefined) return;
-    const host = hostOf(this.#source.store);
+    const host = this.#source.access;
     try {
       unrecorded(this.#source, () => host.write(removal(host))).catch(() => {});
     } catch {

@@ -12,7 +12,6 @@ import { ORDER_SUFFIX, suffixOf } from '../../../../crdts/rows/row-layout.ts';
 import { Ledger } from '../../../../crdts/stocks/stock-ledger.ts';
 import { linePath } from '../../../../crdts/stocks/stock-path.ts';
 import { decodeValue, encodeValue, registerValue, rivals } from '../../../../crdts/types/register.ts';
-import type { Copy } from '../../../api/store/space/moved-copies.ts';
 import type { RefusedRecord } from '../../../core/cluster/notices.ts';
 import { descriptionIn } from '../../../core/protocol/files.ts';
 import { isCascading, isTrashed } from '../../../core/schema/row-state.ts';
@@ -23,6 +22,7 @@ import { parentsOf } from '../relations/parents.ts';
 import { belongingsOf } from '../relations/relations.ts';
 import type { Definition } from '../schema/definition.ts';
 import { recordsUnder } from './row-records.ts';
+import type { Copy } from '../../local/moved-copies.ts';
 
 export type PartsOf = (definition: Definition) => { readonly table: Table; readonly indexes: Indexes };
 

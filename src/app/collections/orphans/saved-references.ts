@@ -14,9 +14,9 @@
  * - `late` has the references that were saved, but only after an offline device had deleted a row above their parent.
  * - `chunks` has the saved chunks of documents, which refer to their row by their key (orphan-documents.ts).
  */
-import { Clock } from '../../../../crdts/causality/clock.ts';
-import { LocalState } from '../../../api/store/space/local-state.ts';
-import type { Refusals } from '../../../api/store/space/refusals.ts';
+import { Clock, clockFrom } from '../../../../crdts/causality/clock.ts';
+import type { LocalState } from '../../../api/access/local.ts';
+import type { SharedSpace } from '../../../api/access/space.ts';
 
 type Kind = 'saved' | 'late' | 'chunks';
 
@@ -26,8 +26,8 @@ export class SavedReferences {
   readonly #state: LocalState<Kind>;
   readonly #key: string;
 
-  constructor(refusals: Refusals, collection: string, kind: Kind = 'saved') {
-    this.#state = new LocalState(refusals, kind);
+  constructor(shared: SharedSpace, collection: string, kind: Kind = 'saved') {
+    this.#state = shared.localState(kind);
     this.#key = `${collection}/`;
   }
 
@@ -36,7 +36,7 @@ export class SavedReferences {
    */
   load(): boolean {
     const stored = this.#state.get(this.#key);
-    if (stored !== undefined) this.events.addAll(stored.events);
+    if (stored !== undefined) clockFrom(stored.events, this.events);
     return stored !== undefined;
   }
 

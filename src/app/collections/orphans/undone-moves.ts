@@ -20,15 +20,14 @@
 import { endOfName, nameAt, type Path } from '../../../../crdts/encoding/path.ts';
 import { digestOf } from '../../../../crdts/encoding/text-hashes.ts';
 import { ID_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
-import { type LocalItems, LocalState } from '../../../api/store/space/local-state.ts';
-import type { Refusals, StoredRefusal } from '../../../api/store/space/refusals.ts';
 import { digits } from '../../../core/cluster/notices.ts';
-import { lacksRow } from '../../../core/replica/outcomes/stored-refusals.ts';
 import { hasId, isCascading, parentIdOf, suffixOfReference } from '../../../core/schema/row-state.ts';
+import { lacksRow, type StoredRefusal } from '../../../core/cluster/notices.ts';
 import type { Table } from '../reading/table.ts';
 import { parentsOf } from '../relations/parents.ts';
 import type { Reference } from '../schema/definition.ts';
 import { isAbsent } from './orphan-files.ts';
+import type { LocalItems, Refusals, LocalState } from '../../../api/access/local.ts';
 
 type Item = LocalItems['undone'];
 
@@ -45,10 +44,10 @@ export class UndoneMoves {
   #stop: (() => void) | undefined;
 
   /** `onMove` is called with the id of each row that an undo or redo of this tab is about to move. */
-  constructor(table: Table, refusals: Refusals, onMove: (id: string) => void) {
+  constructor(table: Table, onMove: (id: string) => void) {
     this.#table = table;
-    this.#refusals = refusals;
-    this.#state = new LocalState(refusals, 'undone');
+    this.#refusals = table.hub.source.shared.refusals;
+    this.#state = table.hub.source.shared.localState('undone');
     this.#references = table.definition.references.filter(isCascading);
     table.hub.revertListeners.add((paths) => {
       const moves = paths.flatMap((path) => this.#moveAt(path));

@@ -15,22 +15,21 @@
  * It counts again if an undo brings the row back. The store no longer has the move by then, so this works only for the
  * last move that this tab has made through `update`.
  */
-import { Clock } from '../../../../crdts/causality/clock.ts';
+import { Clock, clockFrom } from '../../../../crdts/causality/clock.ts';
 import type { Dot } from '../../../../crdts/causality/dot.ts';
 import { endOfName, type Path } from '../../../../crdts/encoding/path.ts';
 import type { Entry } from '../../../../crdts/records/record.ts';
 import type { Edit } from '../../../../crdts/records/records.ts';
 import { ID_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
 import { isEntered } from '../../../../crdts/causality/timestamp.ts';
-import type { Observed } from '../../../api/store/space/context.ts';
 import { isProvisional } from '../../../api/store/space/provisional.ts';
-import { unsentIn } from '../../../api/store/space/withheld-items.ts';
 import type { Write } from '../../../runtime/node/write.ts';
 import { hostOf } from '../../../../crdts/handles/host-owner.ts';
 import { isCascading, parentIdOf, suffixOfReference } from '../../../core/schema/row-state.ts';
 import type { Reference } from '../schema/definition.ts';
 import { parentsOf } from '../relations/parents.ts';
 import type { Table } from '../reading/table.ts';
+import type { ReplicaReader } from '../../../api/access/replica.ts';
 
 /** The remembered moves are pruned when there are this many, and then whenever their number has doubled. */
 const PRUNED_FROM = 1_000;
@@ -129,28 +128,21 @@ export class UnsentMoves {
       .flatMap((path) => this.#countingAt(path, this.#unsent())?.dots ?? []);
   }
 
-  get #observed(): Observed | undefined {
-    return hostOf(this.#table.hub.source.store).context?.observed;
+  get #replica(): ReplicaReader | undefined {
+    return this.#table.hub.source.shared.replica;
   }
 
-  /** Returns the events of this leaf that no member is known to have. */
+  /** Returns the events of this leaf that no member is known to have. The undo of a move may be in the open commit. */
   #unsent(): Clock {
-    const observed = this.#observed;
-    if (observed === undefined) return new Clock();
-    const unsent = unsentIn(observed.engine.store) ?? new Clock();
-    // The stored set of unsent events lacks those of the commit that is still open. The undo of a move may be among
-    // them, so they are added here.
-    const first = observed.firstOpenEvent?.();
-    const last = first === undefined ? 0 : observed.engine.clock.max(first.actor);
-    if (first !== undefined && first.n <= last) unsent.add(first.actor, first.n, last);
-    return unsent;
+    const replica = this.#replica;
+    return replica === undefined ? new Clock() : clockFrom(replica.openEvents(), clockFrom(replica.unsentEvents()));
   }
 
   /**
    * Finds the moves that this tab has not made through `update`, among the unsent events that are new since last time.
    */
   #search(unsent: Clock): void {
-    const found = this.#observed?.engine.walk(unsent.minus(this.#searched), Number.POSITIVE_INFINITY) ?? [];
+    const found = this.#replica?.walk(unsent.minus(this.#searched), Number.POSITIVE_INFINITY) ?? [];
     this.#searched = unsent;
     const suffixes = this.#references.map(suffixOfReference);
     for (const { path, ...dot } of found) {
@@ -186,7 +178,7 @@ export class UnsentMoves {
     const { left, write } = this.#moves.get(path) ?? UNKNOWN;
     const isUnsent = ({ actor, n }: Entry): boolean => unsent.has(actor, n);
     const made = write && entries.find((entry) => isProvisional(entry) || write.hasMade(entry));
-    if (made && (isUnsent(made) || isProvisional(made) || this.#observed?.isDirty || source.isWriting))
+    if (made && (isUnsent(made) || isProvisional(made) || this.#replica?.isDirty || source.isWriting))
       return { left, dots: write.currentDots.slice(-1) };
     const moves = entries.filter((entry) => isUnsent(entry) && !ids.some((id) => cameWith(entry, id)));
     return moves.length === 0 ? undefined : { left: null, dots: moves.map(({ actor, n }) => ({ actor, n })) };

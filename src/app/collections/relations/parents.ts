@@ -13,6 +13,8 @@ import { PURGED_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
 import type { Hub } from '../../live/hub.ts';
 import { hostOf } from '../../../../crdts/handles/host-owner.ts';
 import type { RecordSource } from '../../../core/schema/row-records.ts';
+import { WeakCache } from '../../live/weak-cache.ts';
+import type { Definition, Reference } from '../schema/definition.ts';
 import {
   decidesExistence,
   isCascading,
@@ -25,8 +27,6 @@ import {
   type RowSource,
   suffixOfReference,
 } from '../../../core/schema/row-state.ts';
-import { WeakCache } from '../../live/weak-cache.ts';
-import type { Definition, Reference } from '../schema/definition.ts';
 import { mapOf } from './relations.ts';
 
 /** Beyond this many rows that were found missing, children are looked up for every row. */
@@ -78,7 +78,7 @@ export class Parents {
   }
 
   get #interests(): readonly string[] | null {
-    return hostOf(this.#hub.source.store).context?.observed?.interests ?? null;
+    return this.#hub.source.shared.replica?.interests ?? null;
   }
 
   isMissing(definition: Definition, id: string): boolean {

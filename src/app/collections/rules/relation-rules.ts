@@ -10,14 +10,13 @@
  *     somebody else had deleted the row first          unless its own rules allow it, the member discards it
  */
 import { keysPrefix, nameAt, type Path } from '../../../../crdts/encoding/path.ts';
-import { ofKind } from '../../../../crdts/records/record.ts';
+import { ofKind, except } from '../../../../crdts/records/record.ts';
 import { EDITED_SUFFIX, ID_SUFFIX, isId } from '../../../../crdts/rows/row-layout.ts';
 import { stockRecordAt } from '../../../../crdts/stocks/stock-path.ts';
 import { isEntered } from '../../../../crdts/causality/timestamp.ts';
 import { decodeValue, rivals } from '../../../../crdts/types/register.ts';
 import type { SpaceReader } from '../../../core/replica/rules/validation/reader.ts';
 import { type Change, isCounter, type ProposedBatch } from '../../../core/replica/rules/validation/rule.ts';
-import { except } from '../../../core/replica/rules/compensation/values.ts';
 import { cycleIssue, isClaim, takenIssue } from '../../../core/schema/row-checks.ts';
 import {
   hasId,

@@ -36,9 +36,9 @@ import { isRemoval, type ProposedRow, proposedRows, RowDecoder, type RowState } 
 import { checkNotMoved, checkParents, checkUnique, discardsWithRestore, followsParent } from './relation-rules.ts';
 import { acceptsLateSeed } from './seed-rules.ts';
 import { checkPurge, isTrashRemains, onlyMarks, trashActionsOf } from './trash-rules.ts';
-import { NO_ROW_REASON } from '../../../core/replica/outcomes/stored-refusals.ts';
 import { PURGED_REASON } from '../relations/relations.ts';
 import { describe, type Issue } from '../schema/validation.ts';
+import { NO_ROW_REASON } from '../../../core/cluster/notices.ts';
 
 export interface RowRequest {
   /** The user that the writer's token names, or null. */

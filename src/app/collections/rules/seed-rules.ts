@@ -13,12 +13,11 @@
  * timestamps that are reserved for defaults and restored values (crdts/causality/timestamp.ts).
  */
 import { isEntered } from '../../../../crdts/causality/timestamp.ts';
-import { ofKind, TOMBSTONE } from '../../../../crdts/records/record.ts';
+import { ofKind, TOMBSTONE, except } from '../../../../crdts/records/record.ts';
 import { markerPathOf } from '../../../../crdts/rows/seed-marker.ts';
 import { stockRecordAt } from '../../../../crdts/stocks/stock-path.ts';
 import { isUndoTombstone } from '../../../../crdts/types/counter-undo.ts';
 import { decodeValue } from '../../../../crdts/types/register.ts';
-import { except } from '../../../core/replica/rules/compensation/values.ts';
 import { type Change, isCounter, type ProposedBatch } from '../../../core/replica/rules/validation/rule.ts';
 import type { AnyRow } from '../reading/rows.ts';
 import { mapOf } from '../relations/relations.ts';

@@ -7,12 +7,11 @@
  * gone. A member *closes* a row whose retention is over with a *closure*, which repeats the mark as a default
  * (crdts/rows/closed-mark.ts). Two writes *meet* if they are concurrent.
  */
-import { type Entry, ofKind } from '../../../../crdts/records/record.ts';
+import { type Entry, ofKind, except } from '../../../../crdts/records/record.ts';
 import { closuresIn, isClosure } from '../../../../crdts/rows/closed-mark.ts';
 import { EDITED_SUFFIX, isTrashMark, PURGED_SUFFIX, TRASHED_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
 import { decodeValue } from '../../../../crdts/types/register.ts';
 import type { Change, ProposedBatch } from '../../../core/replica/rules/validation/rule.ts';
-import { except } from '../../../core/replica/rules/compensation/values.ts';
 import { isPurged, isTrashed } from '../../../core/schema/row-state.ts';
 import { isRemoval, type ProposedRow } from './proposed-row.ts';
 import { isEdited, onlyAdds } from './relation-rules.ts';

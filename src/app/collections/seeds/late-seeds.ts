@@ -13,7 +13,6 @@
  * delete: their writer lists them as unsaved, and src/app/collections/writing/leftovers.ts removes them.
  */
 import { removalsUnder } from '../../../../crdts/handles/host.ts';
-import { hostOf } from '../../../../crdts/handles/host-owner.ts';
 import type { Path } from '../../../../crdts/encoding/path.ts';
 import { ofKind } from '../../../../crdts/records/record.ts';
 import { EDITED_SUFFIX, ID_SUFFIX, PURGED_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
@@ -78,11 +77,11 @@ class LateSeeds {
    */
   #examine(map: Path): boolean {
     const source = this.#source;
-    const host = hostOf(source.store);
+    const host = source.access;
     try {
       // A *widened* leaf has begun to hold more key prefixes, and may still lack their records
       // (crdts/engine/earlier-clocks.ts). `observed` is undefined once the store is destroyed.
-      if (!source.isSettled || source.isLoading || host.context?.observed?.engine.isWidened !== false) return false;
+      if (!source.isSettled || source.isLoading || host.shared.replica?.isWidened !== false) return false;
       if (!hasOutlivedDelete(host, map)) return true;
       const ids = ofKind(host.entries(map + ID_SUFFIX), 'live')
         .map(({ time }) => time)

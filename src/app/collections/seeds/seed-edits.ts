@@ -18,11 +18,11 @@ import type { Path } from '../../../../crdts/encoding/path.ts';
 import type { Edit } from '../../../../crdts/records/records.ts';
 import { editOf, type FieldEdit, type RecordEdit } from '../../../../crdts/rows/row-layout.ts';
 import { SEED_ACTOR } from '../../../../crdts/rows/seed-marker.ts';
-import { beside } from '../../../core/replica/outcomes/lost-rows.ts';
 import type { Column, Definition } from '../schema/definition.ts';
 import type { Issue } from '../schema/validation.ts';
 import { insertEdits, invalidRow } from '../writing/edits.ts';
 import { isEmptiedByDelete } from '../writing/inputs.ts';
+import { beside } from '../../../../crdts/rows/leftovers.ts';
 
 /** Returns the fields that a seed writes. Throws `InvalidRow`, also for a value that cannot be seeded. */
 export function seedFields(definition: Definition, map: Path, values: object): RecordEdit[] {

@@ -17,11 +17,9 @@ import { ID_SUFFIX, ORDER_SUFFIX, type RecordEdit } from '../../../../crdts/rows
 import { markerPathOf } from '../../../../crdts/rows/seed-marker.ts';
 import { addValue, encodeValue, setRegister } from '../../../../crdts/types/register.ts';
 import type { AppStore } from '../../../api/store/app-store.ts';
-import type { WritingHost } from '../../../api/store/space/store-host.ts';
 import { newId } from '../../../platform/system/row-ids.ts';
 import type { Write } from '../../../runtime/node/write.ts';
 import { hubOf } from '../../live/hub.ts';
-import { checkedHostOf } from '../../live/source.ts';
 import { unrecorded } from '../../live/unrecorded.ts';
 import { type Parts, partsOf } from '../parts.ts';
 import { invalidOption } from '../queries/sorting.ts';
@@ -32,6 +30,7 @@ import { isDefinition } from '../schema/schema.ts';
 import { idToInsert, invalidId, invalidRow } from '../writing/edits.ts';
 import { removeLateSeeds } from './late-seeds.ts';
 import { asDefault, seedEditOf, seedFields } from './seed-edits.ts';
+import { accessOf, type SpaceAccess } from '../../../api/access/space.ts';
 
 /** The last digits of a timestamp (crdts/causality/timestamp.ts). Few writes get these, so another `id` does not pass for a seed's. */
 const RARE_COUNT = 499;
@@ -60,7 +59,7 @@ export function seed<F extends Fields>(
   rows: readonly NoInfer<Input<F> & { readonly id: string }>[],
 ): Promise<string[]>;
 export function seed(store: AppStore<Write>, definition: Definition, rows: readonly object[]): Promise<string[]> {
-  const [hub, host] = [hubOf(store), checkedHostOf(store)];
+  const [hub, host] = [hubOf(store), accessOf(store)];
   if (!isDefinition(definition) || !Array.isArray(rows))
     throw invalidOption('seed() takes a store, a collection, and an array of rows.');
   if (hub.source.isWriting) throw invalidOption('seed() cannot be called inside a batch.');
@@ -82,7 +81,7 @@ export function seed(store: AppStore<Write>, definition: Definition, rows: reado
 }
 
 /** An app seeds on every device, also on those of users who may only read. */
-function writeIfPermitted(host: WritingHost, edits: Edit[]): Write | undefined {
+function writeIfPermitted(host: SpaceAccess, edits: Edit[]): Write | undefined {
   try {
     return host.write(edits);
   } catch (error) {
@@ -122,7 +121,7 @@ function positionAfter(left: string | null, id: string): string {
 }
 
 /** It asks the store itself, because the view may hold back a marker or a row. */
-function editsFor(host: WritingHost, parts: Parts, starter: Starter): Edit[] {
+function editsFor(host: SpaceAccess, parts: Parts, starter: Starter): Edit[] {
   const { id, map, marker, edits } = starter;
   if (hasLiveEntry(host.entries(marker), 0)) return [];
   // The row was inserted by other means. It gets a marker, so that it stays deleted once a user deletes it.

@@ -18,12 +18,11 @@ import { EDITED_SUFFIX, editOf, ID_SUFFIX, type RecordEdit, suffixOf } from '../
 import { turnOn } from '../../../../crdts/types/toggle.ts';
 import type { Value } from '../../../../crdts/encoding/value.ts';
 import type { AppStore } from '../../../api/store/app-store.ts';
-import type { WritingHost } from '../../../api/store/space/store-host.ts';
 import { check, checkOptions } from '../../../platform/system/checks.ts';
 import { soon } from '../../../platform/system/timers.ts';
 import type { Write } from '../../../runtime/node/write.ts';
 import { hubOf } from '../../live/hub.ts';
-import { checkedHostOf, type Source } from '../../live/source.ts';
+import type { Source } from '../../live/source.ts';
 import { unrecorded } from '../../live/unrecorded.ts';
 import { checkEdits } from '../relations/constraints.ts';
 import type { Column, Definition } from '../schema/definition.ts';
@@ -39,6 +38,7 @@ import { type AnyRow, type Problem, RowReader, type StoredRow } from '../reading
 import { isDefinition, isRecord } from '../schema/schema.ts';
 import { invalidOption } from '../queries/sorting.ts';
 import type { Issue } from '../schema/validation.ts';
+import { accessOf, type SpaceAccess } from '../../../api/access/space.ts';
 
 /**
  * For each field, a synchronous function that returns its value, or undefined to leave it empty. `row` has the other
@@ -107,7 +107,7 @@ export async function backfill(
     check(name, fill, typeof fill === 'function', 'a function that returns the value for a row');
     columns.set(fillableColumn(definition, name), fill as Fill);
   }
-  return new Backfill(checkedHostOf(store), partsOf(hubOf(store), definition), columns, signal).run(onProgress);
+  return new Backfill(accessOf(store), partsOf(hubOf(store), definition), columns, signal).run(onProgress);
 }
 
 function fillableColumn(definition: Definition, name: string): Column {
@@ -125,7 +125,7 @@ function fillableColumn(definition: Definition, name: string): Column {
 }
 
 class Backfill {
-  readonly #host: WritingHost;
+  readonly #host: SpaceAccess;
   readonly #parts: Parts;
   readonly #source: Source;
   readonly #fills: ReadonlyMap<Column, Fill>;
@@ -135,7 +135,7 @@ class Backfill {
   readonly #counts = { checkedCount: 0, filledCount: 0, failedCount: 0 };
   readonly #failures: Pick<Problem, 'id' | 'issues'>[] = [];
 
-  constructor(host: WritingHost, parts: Parts, fills: ReadonlyMap<Column, Fill>, signal: AbortSignal | undefined) {
+  constructor(host: SpaceAccess, parts: Parts, fills: ReadonlyMap<Column, Fill>, signal: AbortSignal | undefined) {
     const { definition, hub, isMissing } = parts.table;
     this.#host = host;
     this.#parts = parts;

@@ -12,14 +12,13 @@ import { removalsUnder } from '../../../../crdts/handles/host.ts';
 import type { Path } from '../../../../crdts/encoding/path.ts';
 import { ID_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
 import { wallMsOf } from '../../../../crdts/causality/timestamp.ts';
-import { refusalsOf } from '../../../api/store/space/refusals.ts';
 import { timeOf } from '../../../core/cluster/notices.ts';
-import { hasLeftovers, lostEditsAt, unclaimedIn } from '../../../core/replica/outcomes/lost-rows.ts';
 import { rowAt } from '../../live/row-keys.ts';
-import { hostOf } from '../../../../crdts/handles/host-owner.ts';
 import type { Source } from '../../live/source.ts';
 import { unrecorded } from '../../live/unrecorded.ts';
 import { idle, soon } from '../../../platform/system/timers.ts';
+import { hasLeftovers } from '../../../../crdts/rows/leftovers.ts';
+import { unclaimedIn } from '../../local/unclaimed.ts';
 
 /** Rows per turn of the event loop. */
 const ROWS_MAX = 100;
@@ -41,7 +40,7 @@ export function removeLeftoversOfDeletes(source: Source): void {
   source.onStep((paths) => {
     for (const path of paths ?? []) {
       const map = path.endsWith(ID_SUFFIX) ? rowAt(source, path) : undefined;
-      if (map !== undefined && hasLeftovers(hostOf(source.store), map)) leftovers.add(map);
+      if (map !== undefined && hasLeftovers(source.access, map)) leftovers.add(map);
     }
   });
 }
@@ -87,7 +86,7 @@ export class Leftovers {
   };
 
   #remove(map: Path): void {
-    const host = hostOf(this.#source.store);
+    const host = this.#source.access;
     try {
       if (hasLeftovers(host, map) && this.#mayRemove(map))
         unrecorded(this.#source, () => host.write(removalsUnder(host, map))).catch(() => {});
@@ -99,10 +98,8 @@ export class Leftovers {
 
   /** If the answer is about to change, the row is added again then. */
   #mayRemove(map: Path): boolean {
-    const host = hostOf(this.#source.store);
-    const observed = host.context?.observed;
-    if (observed === undefined) return true;
-    if (lostEditsAt(observed.engine.store, map)?.some(({ isListed }) => !isListed)) return this.#awaitListing(map);
+    const host = this.#source.access;
+    if (host.shared.replica?.hasUnlistedEdits(map)) return this.#awaitListing(map);
     const others = unclaimedIn(host, map);
     if (others.some(({ id }) => wallMsOf(timeOf(id)) > host.nowMs() - KEEP_MS)) return false;
     return others.length === 0 || (this.#old.get(map) ?? this.#awaitGrace(map));
@@ -110,7 +107,7 @@ export class Leftovers {
 
   #awaitListing(map: Path): false {
     if (this.#unlisted.size === 0) {
-      const stop = refusalsOf(hostOf(this.#source.store).context).subscribe(() => {
+      const stop = this.#source.shared.refusals.subscribe(() => {
         stop();
         for (const each of this.#unlisted) this.add(each);
         this.#unlisted.clear();

@@ -9,7 +9,6 @@ import type { Edit } from '../../../../crdts/records/records.ts';
 import { ORDER_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
 import { firstIndex } from '../../../../crdts/ordered/search.ts';
 import { setRegister } from '../../../../crdts/types/register.ts';
-import { hostOf } from '../../../../crdts/handles/host-owner.ts';
 import type { Definition } from '../schema/definition.ts';
 import type { Indexes } from '../indexes/finder.ts';
 import { type Finder, Sorted } from '../queries/query.ts';
@@ -157,7 +156,7 @@ export class ManualOrder {
 
   /** Gives `ids` consecutive positions directly after `left`. `next` is the stored position that follows it. */
   #between(left: string, next: string | undefined, ids: readonly string[]): Edit[] {
-    const { positions } = hostOf(this.#table.hub.source.store);
+    const { positions } = this.#table.hub.source.access;
     const drafted = this.#drafted;
     let at = firstIndex(drafted.length, (i) => drafted[i]! > left);
     const own = drafted[at];

@@ -10,7 +10,7 @@
  * edit is concurrent with the delete of its row (leftovers.ts).
  */
 import type { Dot } from '../../../../crdts/causality/dot.ts';
-import { removalsUnder } from '../../../../crdts/handles/host.ts';
+import { removalsUnder, SLICE_RECORDS } from '../../../../crdts/handles/host.ts';
 import { endOfPrefix, type Path, typeOf } from '../../../../crdts/encoding/path.ts';
 import { type Entry, ofKind } from '../../../../crdts/records/record.ts';
 import { EDITED_SUFFIX, ID_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
@@ -18,8 +18,6 @@ import { writeTombstone } from '../../../../crdts/types/register.ts';
 import { isProvisional } from '../../../api/store/space/provisional.ts';
 import type { WritingHost } from '../../../api/store/space/store-host.ts';
 import { unsentIn } from '../../../api/store/space/withheld-items.ts';
-import { SLICE_RECORDS } from '../../../core/replica/data/removals.ts';
-import { unclaimedIn } from '../../../core/replica/outcomes/lost-rows.ts';
 import { eraseCascade, eraseMap, type Eraser, hasDependents } from '../../../core/schema/row-changes.ts';
 import { isBelow, isCascading } from '../../../core/schema/row-state.ts';
 import { BATCH_OPERATIONS_MAX } from '../../../runtime/node/limits.ts';
@@ -28,9 +26,11 @@ import type { Hub } from '../../live/hub.ts';
 import { parentsOf } from '../relations/parents.ts';
 import { type Parts, partsOf } from '../parts.ts';
 import { cascadeFrom, dependentsOf } from '../relations/relations.ts';
+import type { SpaceAccess } from '../../../api/access/space.ts';
+import { unclaimedIn } from '../../local/unclaimed.ts';
 
 /** Also deletes the row's documents, files and cascading children, and clears the other references to them all. */
-export function deleteRow(host: WritingHost, parts: Parts, id: string): Write {
+export function deleteRow(host: SpaceAccess, parts: Parts, id: string): Write {
   const { definition, hub } = parts.table;
   if (!hasDependents(dependentsOf(definition))) return eraseMap(eraserOf(host, hub), parts.table.pathOf(id));
   return host.batch(() => {
@@ -53,7 +53,7 @@ export function deleteRow(host: WritingHost, parts: Parts, id: string): Write {
 
 /** `dependencies` has the events that the removal of a row depends on, by the path of its map. */
 export const eraserOf = (
-  host: WritingHost,
+  host: SpaceAccess,
   hub: Hub,
   dependencies?: ReadonlyMap<Path, readonly Dot[]>,
 ): Eraser<Write> => ({
@@ -80,7 +80,7 @@ export function movesOutOf({ table: { definition, hub } }: Parts, id: string): D
   return dots;
 }
 
-function removeOnLeaf(host: WritingHost, map: Path, dependsOn: readonly Dot[] = []): Write {
+function removeOnLeaf(host: SpaceAccess, map: Path, dependsOn: readonly Dot[] = []): Write {
   const remove = (): Write =>
     dependsOn.length === 0
       ? host.removeUnder(map)
@@ -91,11 +91,11 @@ function removeOnLeaf(host: WritingHost, map: Path, dependsOn: readonly Dot[] = 
 }
 
 /** Returns none for a row that is too large for one batch. */
-function ownRemovals(host: WritingHost, map: Path): Path[] {
-  const engine = host.context?.observed?.engine;
-  if (engine === undefined) return [];
+function ownRemovals(host: SpaceAccess, map: Path): Path[] {
+  const { replica } = host.shared;
+  if (replica === undefined) return [];
   const isOwn = (entry: Entry): boolean =>
-    isProvisional(entry) || entry.actor === engine.actor || unsentIn(engine.store)?.has(entry.actor, entry.n) === true;
+    isProvisional(entry) || entry.actor === replica.actor || replica.unsentEvents().has(entry.actor, entry.n);
   const paths: Path[] = [];
   let count = 0;
   for (const [path, entries] of host.scan(map, endOfPrefix(map))) {

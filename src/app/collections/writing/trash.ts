@@ -23,6 +23,7 @@ import type { AnyRow, TrashedRow } from '../reading/rows.ts';
 import { compareRaw, invalidOption } from '../queries/sorting.ts';
 import type { Table } from '../reading/table.ts';
 import { dependentsOf } from '../relations/relations.ts';
+import type { SpaceAccess } from '../../../api/access/space.ts';
 
 export function checkHasTrash({ name, trash }: Definition): void {
   if (trash === undefined) throw invalidOption(`${name} has no trash. Define it with the option trash.`);
@@ -37,7 +38,7 @@ export function checkIdIsFree({ definition: { name, trash }, hub }: Table, id: s
   if (reservation !== undefined) throw rowExists(name, id, reservation);
 }
 
-export function trashRow(host: WritingHost, parts: Parts, id: string): Write {
+export function trashRow(host: SpaceAccess, parts: Parts, id: string): Write {
   const { definition, hub } = parts.table;
   const edits = editsOfTrash(parentsOf(hub).records, `${definition.name}/${id}`);
   const dependsOn = edits.length === 0 ? [] : movesOutOf(parts, id);
@@ -45,7 +46,7 @@ export function trashRow(host: WritingHost, parts: Parts, id: string): Write {
 }
 
 /** Throws `InvalidOption`, `NotFound`. */
-export function restoreRow(host: WritingHost, { table, titles }: Parts, id: string): Write {
+export function restoreRow(host: SpaceAccess, { table, titles }: Parts, id: string): Write {
   const { definition, hub } = table;
   checkHasTrash(definition);
   if (!table.canHave(id)) throw notInTrash(definition.name, id);
@@ -55,13 +56,13 @@ export function restoreRow(host: WritingHost, { table, titles }: Parts, id: stri
 }
 
 /** Throws `InvalidOption`. */
-export function purgeOne(host: WritingHost, parts: Parts, id: string): Write {
+export function purgeOne(host: SpaceAccess, parts: Parts, id: string): Write {
   checkMayPurge(parts.table, 'purge');
   return isMarked(parts.table, id) ? purgeInOneBatch(host, parts, [id]) : host.write([]);
 }
 
 /** Returns the batches. Throws `InvalidOption`. */
-export function purgeMany(host: WritingHost, parts: Parts, ids: readonly string[]): Write[] {
+export function purgeMany(host: SpaceAccess, parts: Parts, ids: readonly string[]): Write[] {
   const { table } = parts;
   checkMayPurge(table, 'purgeMany');
   const purge = (group: readonly string[]): Write[] => {
@@ -89,7 +90,7 @@ function checkMayPurge({ definition, hub }: Table, call: string): void {
   if (hub.source.isWriting) throw invalidOption(`${call}() cannot be called inside a batch.`);
 }
 
-function purgeInOneBatch(host: WritingHost, parts: Parts, ids: readonly string[]): Write {
+function purgeInOneBatch(host: SpaceAccess, parts: Parts, ids: readonly string[]): Write {
   const { table } = parts;
   const { definition, hub } = table;
   const eraser = eraserOf(host, hub, new Map(ids.map((id) => [table.pathOf(id), movesOutOf(parts, id)])));

@@ -21,7 +21,6 @@ import {
   setRegister,
 } from '../../../../crdts/types/register.ts';
 import { descriptionIn, descriptionsAmong, type FileDescription } from '../../../core/protocol/files.ts';
-import { hostOf } from '../../../../crdts/handles/host-owner.ts';
 import type { Source } from '../source.ts';
 import { isUnrecorded } from '../unrecorded.ts';
 import { noteWrittenBack, type WrittenBack } from '../written-back.ts';
@@ -160,7 +159,7 @@ export class UndoFiles {
 
   /** Returns the changes of the write that has just ended. */
   changesIn(earlier: ReadonlyMap<Path, readonly Entry[]>): FileChange[] {
-    const host = hostOf(this.#source.store);
+    const host = this.#source.access;
     const nowMs = host.nowMs();
     const changes = [...this.#reported.values()];
     for (const [path, entries] of earlier) {
@@ -188,7 +187,7 @@ export class UndoFiles {
   /** Adds to the edits of a step what reverts its files. A file that somebody has changed since is left alone. */
   plan(files: readonly FileChange[], recordEdits: readonly Edit[]): Reversal {
     const { manager } = this.#shared;
-    const host = hostOf(this.#source.store);
+    const host = this.#source.access;
     const nowMs = host.nowMs();
     const edits = [...recordEdits];
     const edited = new Set(edits.map(({ path }) => path));

@@ -19,7 +19,7 @@
  * undo.ts defines *batch* and *step*, and introduces Ann and Bob. stocks.ts explains the *generations* of a stock and
  * their flags. crdts/rows/row-layout.ts has a row's fields `~edited` and `~trashed`.
  */
-import type { Clock } from '../../../../crdts/causality/clock.ts';
+import type { Dots } from '../../../../crdts/causality/clock.ts';
 import type { Dot } from '../../../../crdts/causality/dot.ts';
 import { isPresent, removalOf } from '../../../../crdts/handles/host.ts';
 import { AT, ITEM, TO } from '../../../../crdts/lists/list-fields.ts';
@@ -37,7 +37,6 @@ import { turnOn } from '../../../../crdts/types/toggle.ts';
 import type { Write } from '../../../runtime/node/write.ts';
 import { type DeletedDocument, deleteDocumentAgain, restoreDocument } from '../deleted-documents.ts';
 import { hubOf } from '../hub.ts';
-import { hostOf } from '../../../../crdts/handles/host-owner.ts';
 import type { Source } from '../source.ts';
 import { expandSummary } from './counters.ts';
 import { type FileChange, fileIn } from './files.ts';
@@ -66,7 +65,7 @@ export class Plan {
   readonly skipped: readonly Change[];
   readonly #source: Source;
   readonly #stacks: Stacks;
-  readonly #refused: Clock | undefined;
+  readonly #refused: Dots | undefined;
   readonly #nowMs: number;
   readonly #changes: ReadonlyMap<Path, Change>;
   /** By the path of the generation's flag. */
@@ -78,11 +77,11 @@ export class Plan {
   /** The fields of deleted rows that return as they were. */
   readonly #restored: Change[] = [];
 
-  constructor(source: Source, stacks: Stacks, step: Step, refused: Clock | undefined) {
+  constructor(source: Source, stacks: Stacks, step: Step, refused: Dots | undefined) {
     this.#source = source;
     this.#refused = refused;
     this.#stacks = stacks;
-    const host = hostOf(source.store);
+    const host = source.access;
     this.#nowMs = host.nowMs();
     this.#changes = changesOf(step);
     // Later batches of a step only continue typing, so the first one has all of these.
@@ -352,7 +351,7 @@ export class Plan {
     if (change !== undefined && !this.#canRevert(path)) return false;
     if (isCounter(path)) return counterValue(entries) === (change?.total ?? 0n);
     const stock = this.#stocks.get(path);
-    if (stock !== undefined && generationAt(hostOf(this.#source.store), path).amount !== stock.left) return false;
+    if (stock !== undefined && generationAt(this.#source.access, path).amount !== stock.left) return false;
     if (isEditedFlag(this.#source, path)) return true;
     // 1. Ann inserts a task, deletes it into the trash, and undoes the delete. That leaves `~trashed` false.
     // 2. The undo of her insert finds this record, which the insert has not written.
@@ -507,7 +506,7 @@ export class Plan {
   }
 
   #entries(path: Path): readonly Entry[] {
-    return hostOf(this.#source.store).entries(path);
+    return this.#source.access.entries(path);
   }
 }
 

@@ -16,12 +16,12 @@
  *
  * undo.ts defines *batch* and *step*, and introduces Ann and Bob.
  */
-import type { Clock } from '../../../../crdts/causality/clock.ts';
+import type { Dots } from '../../../../crdts/causality/clock.ts';
 import type { Actor, Dot } from '../../../../crdts/causality/dot.ts';
 import { type Path, typeOf } from '../../../../crdts/encoding/path.ts';
 import { type Entry, liveEntries, ofKind, type StoredRecord, TOMBSTONE } from '../../../../crdts/records/record.ts';
 import { isTrashMark, TRASHED_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
-import { DEFAULT, isEntered, rankOf } from '../../../../crdts/causality/timestamp.ts';
+import { DEFAULT, isEntered, rankOf, appliedTime } from '../../../../crdts/causality/timestamp.ts';
 import {
   type Chain,
   chainOf,
@@ -32,7 +32,6 @@ import {
 } from '../../../../crdts/types/counter.ts';
 import { isUndoTombstone } from '../../../../crdts/types/counter-undo.ts';
 import { decodeValue } from '../../../../crdts/types/register.ts';
-import { appliedTime } from '../../../api/writes/draft.ts';
 import type { Write } from '../../../runtime/node/write.ts';
 import { narrowSummary } from './counters.ts';
 
@@ -129,7 +128,7 @@ export abstract class Trace {
   }
 
   /** Appends the change of a batch. `found` and `left` are the entries of the record before and after it. */
-  add(info: BatchInfo, found: readonly Entry[], left: readonly Entry[], nowMs: number, refused?: Clock): Change {
+  add(info: BatchInfo, found: readonly Entry[], left: readonly Entry[], nowMs: number, refused?: Dots): Change {
     // A write that replaces a foreign value overtakes the earlier changes, unless that value is a default:
     // 1. Ann writes 1, while Bob concurrently writes 5. The record holds both.
     // 2. Ann writes 2, and undoes that. This restores both values, under dots of her own.

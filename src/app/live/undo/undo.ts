@@ -27,39 +27,37 @@
  * Start with test/full/app/live/undo.test.ts. test/daily/app/live/undo-refusals.test.ts tests rule 3.
  */
 import { Opaque } from '../../../../crdts/handles/opaque.ts';
-import type { Clock } from '../../../../crdts/causality/clock.ts';
+import type { Dots } from '../../../../crdts/causality/clock.ts';
 import { documentsAt } from '../../../../crdts/documents/chunk-path.ts';
 import type { Actor, Dot } from '../../../../crdts/causality/dot.ts';
 import { HearsayError } from '../../../../crdts/errors/error.ts';
-import { endOfPrefix, keysPrefix, nameAt, type Path, SYSTEM } from '../../../../crdts/encoding/path.ts';
+import { keysPrefix, nameAt, type Path, SYSTEM } from '../../../../crdts/encoding/path.ts';
 import { EMPTY_RECORD, type Entry, type StoredRecord } from '../../../../crdts/records/record.ts';
 import type { Edit } from '../../../../crdts/records/records.ts';
 import { TRASHED_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
 import { isLedgerPath } from '../../../../crdts/stocks/stock-path.ts';
-import { NODES, recordOf } from '../../../core/cluster/node-record.ts';
-import { SLICE_RECORDS } from '../../../core/replica/data/removals.ts';
 import { check, checkNames, isCount } from '../../../platform/system/checks.ts';
 import { BATCH_BYTES_MAX, BATCH_OPERATIONS_MAX } from '../../../runtime/node/limits.ts';
 import type { Write } from '../../../runtime/node/write.ts';
 import type { AppStore } from '../../../api/store/app-store.ts';
 import { isProvisional } from '../../../api/store/space/provisional.ts';
-import { refusalsOf } from '../../../api/store/space/refusals.ts';
-import { isShortage } from '../../../api/store/space/taking.ts';
-import type { WritingHost } from '../../../api/store/space/store-host.ts';
-import { lineageOf } from '../../../api/store/space/undo-lineage.ts';
 import { documentsDeletedBy } from '../deleted-documents.ts';
 import { hubOf } from '../hub.ts';
 import { type Live, LiveValue, reportErrors } from '../live.ts';
 import { onRights } from '../rights.ts';
-import { checkedHostOf, type Source, sourceOf } from '../source.ts';
+import { type Source, sourceOf } from '../source.ts';
 import { type FileChange, UndoFiles } from './files.ts';
 import { Plan } from './plan.ts';
 import { Stacks } from './stacks.ts';
 import { type Batch, bytesOf, hasEffect, isEffective, type OtherChanges, type Step, unrefused } from './step.ts';
 import { stockChangesIn } from './stocks.ts';
-import { isCounter, isSameDot, type TracedEntry } from './trace.ts';
+import { isSameDot, type TracedEntry } from './trace.ts';
 import { isEditedFlag, unitsOf } from './units.ts';
 import { isUnrecorded, unrecorded } from '../unrecorded.ts';
+import { SLICE_RECORDS } from '../../../../crdts/handles/host.ts';
+import { isShortage } from '../../../../crdts/stocks/stock-records.ts';
+import { accessOf, type SpaceAccess } from '../../../api/access/space.ts';
+import type { Refusals } from '../../../api/access/local.ts';
 
 export interface UndoOptions {
   /** Records only the batches that change a key with one of these prefixes. Each is undone whole. Default: all keys. */
@@ -94,15 +92,15 @@ export class UndoHistory extends Opaque {
   readonly canUndo: Live<boolean>;
   readonly canRedo: Live<boolean>;
   readonly #source: Source;
-  readonly #host: WritingHost;
+  readonly #host: SpaceAccess;
   readonly #prefixes: readonly Path[];
   readonly #groupMs: number;
   readonly #stacks: Stacks;
   readonly #files: UndoFiles;
   /** The events of this device that members have refused. Undefined on a member. */
-  readonly #refusals: { readonly dots: Clock } | undefined;
+  readonly #refusals: Refusals | undefined;
   /** The value of `#refusals.dots` that `#applyRefusals` has last passed to the stacks. */
-  #appliedRefusals: Clock | undefined;
+  #appliedRefusals: Dots | undefined;
   /** The monotonic time until which a write may join the last step. */
   #groupEndMs = 0;
   /** Set while the write of an undo or redo is being made. */
@@ -126,10 +124,10 @@ export class UndoHistory extends Opaque {
     check('stepsMax', stepsMax, isCount(stepsMax, 1, 100_000), 'an integer from 1 to 100,000');
     check('bytesMax', bytesMax, isCount(bytesMax, 1, 2 ** 30), 'an integer from 1 to 1,073,741,824');
     this.#source = sourceOf(store);
-    this.#host = checkedHostOf(store);
+    this.#host = accessOf(store);
     this.#prefixes = prefixes.map(keysPrefix);
     this.#groupMs = groupMs;
-    const refusals = this.#source.store.status().leaf && refusalsOf(this.#host.context);
+    const refusals = this.#source.store.status().leaf && this.#host.shared.refusals;
     this.#refusals = refusals;
     this.#stacks = new Stacks({ stepsMax, bytesMax, mayBeRefused: refusals !== undefined });
     this.#files = new UndoFiles(this.#source, startFiles);
@@ -290,7 +288,6 @@ export class UndoHistory extends Opaque {
       this.#stacks.add(batch, monoMs < this.#groupEndMs);
       if (hasEffect(batch)) this.#groupEndMs = monoMs + this.#groupMs;
     } else {
-      this.#sendLineage(batch, reverting.step);
       reverting.plan.noteWritten(reverting.step);
       this.#stacks.pop(reverting.step, batch);
     }
@@ -342,7 +339,7 @@ export class UndoHistory extends Opaque {
     );
     // In a follower tab, an entry has a placeholder for its dot until the leader has applied its write.
     const noted = (entry: Entry): TracedEntry =>
-      isProvisional(entry) ? { ...entry, pending: this.#host.context?.notes.pendingWriteOf?.(entry) } : entry;
+      isProvisional(entry) ? { ...entry, pending: this.#host.shared.pendingWriteOf(entry) } : entry;
     const changes = Array.from(new Set([...records.keys(), ...reliedOn]), (path) => {
       const after = this.#host.entries(path).map(noted);
       return this.#stacks
@@ -350,14 +347,6 @@ export class UndoHistory extends Opaque {
         .add(info, records.get(path)?.map(noted) ?? after, after, this.#host.nowMs(), this.#appliedRefusals);
     });
     return { info, changes, units, ...others };
-  }
-
-  /** A leader tab of 0.2.0 ignores `dependsOn`. It needs a lineage (undo-lineage.ts) for an undo of counters. */
-  #sendLineage({ info: { write }, changes }: Batch, step: Step): void {
-    const reverted = unrefused(step)[0]?.info.write;
-    const additions = changes.flatMap(({ trace: { path }, amount }) => (isCounter(path) ? { path, amount } : []));
-    if (this.#refusals && write && reverted && additions.length > 0)
-      this.#host.context?.notes.sendUndoNote?.(lineageOf(write, reverted, additions), () => {});
   }
 
   /**
@@ -377,13 +366,9 @@ export class UndoHistory extends Opaque {
     if (batches.length > 0) this.#wake();
   }
 
-  readonly #read = (path: Path): StoredRecord => this.#host.context?.observed?.engine.read(path) ?? EMPTY_RECORD;
+  readonly #read = (path: Path): StoredRecord => this.#host.shared.replica?.read(path) ?? EMPTY_RECORD;
 
-  readonly #isMember = (actor: Actor): boolean =>
-    [...(this.#host.context?.observed?.engine.storedRows(NODES, endOfPrefix(NODES)) ?? [])].some(([path, stored]) => {
-      const record = recordOf(path.slice(NODES.length), stored);
-      return record?.entry.role === 'member' && record.runs.some((run) => run.actor === actor);
-    });
+  readonly #isMember = (actor: Actor): boolean => this.#host.shared.replica?.isMember(actor) === true;
 
   #isRecorded(paths: readonly Path[]): boolean {
     return paths.some((path) => isUnder(this.#prefixes, path));
@@ -437,7 +422,7 @@ const isUnder = (prefixes: readonly Path[], path: Path): boolean => prefixes.som
  * Whether the write with these dots is refused. One dot is enough, because members of earlier releases report only some
  * dots of a batch. But a large delete runs in several batches, and counts as refused only if all of it is.
  */
-function isRefused(dots: readonly Dot[], refused: Clock): boolean {
+function isRefused(dots: readonly Dot[], refused: Dots): boolean {
   const isIn = ({ actor, n }: Dot): boolean => refused.has(actor, n);
   return dots.length > SLICE_RECORDS ? dots.every(isIn) : dots.some(isIn);
 }

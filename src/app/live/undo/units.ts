@@ -18,7 +18,6 @@ import { isPosition } from '../../../../crdts/lists/positions.ts';
 import type { Entry } from '../../../../crdts/records/record.ts';
 import { EDITED_SUFFIX, ID_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
 import { rowAt } from '../row-keys.ts';
-import { hostOf } from '../../../../crdts/handles/host-owner.ts';
 import type { Source } from '../source.ts';
 
 export interface Unit {
@@ -75,7 +74,7 @@ export function unitsOf(source: Source, earlier: Records): Unit[] {
 
 /** Yields the paths of the present records. `earlier` overrides those of the store. */
 export function* presentUnder(source: Source, prefix: Path, earlier?: Records): Generator<Path> {
-  const host = hostOf(source.store);
+  const host = source.access;
   for (const [path, entries] of host.scan(prefix, endOfPrefix(prefix)))
     if (isPresent(path, earlier?.get(path) ?? entries, host.nowMs())) yield path;
 }

@@ -7,10 +7,10 @@
  * src/app/files/outbox.ts explains the outbox and the states of its entries. *Unwritten work* is only in memory
  * (src/api/store/space/unwritten.ts).
  */
-import type { OutboxReader } from '../../../api/store/features/feature.ts';
-import type { Unwritten } from '../../../api/store/space/unwritten.ts';
 import { idle, type Timer } from '../../../platform/system/timers.ts';
 import type { Source } from '../source.ts';
+import type { OutboxReader } from '../../../api/access/features.ts';
+import type { UnwrittenWork } from '../../../api/access/local.ts';
 
 /** The pause after a read has failed. */
 const RETRY_MS = 1_000;
@@ -27,7 +27,7 @@ export class OutboxKeys {
   readonly #changed: () => void;
 
   /** It runs until the store closes, and calls `changed` after each read. */
-  constructor(source: Source, outbox: OutboxReader, unwritten: Unwritten, changed: () => void) {
+  constructor(source: Source, outbox: OutboxReader, unwritten: UnwrittenWork, changed: () => void) {
     this.#source = source;
     this.#outbox = outbox;
     this.#changed = changed;

@@ -4,8 +4,8 @@
  */
 import { Clock } from '../../../../crdts/causality/clock.ts';
 import { nameAt, type Path, SYSTEM } from '../../../../crdts/encoding/path.ts';
-import type { Engine } from '../../../../crdts/engine/engine.ts';
 import { isTransferPath } from '../../../../crdts/stocks/stock-path.ts';
+import type { ReplicaReader } from '../../../api/access/replica.ts';
 
 export class RecordedKeys {
   /** The unsent dots that the records of each key hold. No clock is empty. */
@@ -32,9 +32,9 @@ export class RecordedKeys {
   }
 
   /** Takes ownership of `unsent`. Returns whether `keys` may have changed. Throws the errors of a read. */
-  update(engine: Engine, unsent: Clock): boolean {
+  update(replica: ReplicaReader, unsent: Clock): boolean {
     if (!this.#hasDropped && unsent.equals(this.#known)) return false;
-    const added = engine.walk(unsent.minus(this.#known), Number.POSITIVE_INFINITY);
+    const added = replica.walk(unsent.minus(this.#known), Number.POSITIVE_INFINITY);
     if (!unsent.contains(this.#known))
       for (const [key, dots] of this.#byKey) {
         const left = dots.intersect(unsent);

@@ -11,13 +11,8 @@
  *
  * Invariant: work that moves from one place to the next is always in at least one of them.
  */
-import { Clock } from '../../../../crdts/causality/clock.ts';
+import { clockFrom } from '../../../../crdts/causality/clock.ts';
 import { endOfName, nameAt } from '../../../../crdts/encoding/path.ts';
-import { hostOf } from '../../../../crdts/handles/host-owner.ts';
-import type { SpaceContext } from '../../../api/store/space/context.ts';
-import type { WritingHost } from '../../../api/store/space/store-host.ts';
-import { unsentIn } from '../../../api/store/space/withheld-items.ts';
-import { PendingRemovals } from '../../../core/replica/data/pending-removals.ts';
 import { Cursor, type Hub } from '../hub.ts';
 import type { Follow } from '../live.ts';
 import type { Source } from '../source.ts';
@@ -40,8 +35,6 @@ export const sharedSet = (before: ReadonlySet<string>, after: ReadonlySet<string
 
 export class UnsentKeys {
   readonly #source: Source;
-  readonly #host: WritingHost;
-  readonly #context: SpaceContext;
   readonly #cursor: Cursor;
   readonly #recorded = new RecordedKeys();
   readonly #wakes = new Set<() => void>();
@@ -55,16 +48,14 @@ export class UnsentKeys {
 
   constructor(hub: Hub) {
     this.#source = hub.source;
-    this.#host = hostOf(hub.source.store);
-    this.#context = this.#host.context as SpaceContext;
     this.#cursor = new Cursor(hub, '');
     hub.source.onMove(this.#moved);
   }
 
   /** From this call on, the keys include the files in a page's outbox. The first read of it takes a moment. */
   includeOutbox(): void {
-    const { features, unwritten } = this.#context;
-    const outbox = features.files?.outbox;
+    const { files, unwritten } = this.#source.shared;
+    const outbox = files?.outbox;
     if (outbox !== undefined && !this.#source.isClosed)
       this.#outbox ??= new OutboxKeys(this.#source, outbox, unwritten, this.#moved);
   }
@@ -82,15 +73,15 @@ export class UnsentKeys {
   }
 
   #refresh(): void {
-    const { observed, notes, unwritten } = this.#context;
-    if (observed === undefined) return;
-    const here = notes.unsentDots?.();
+    const { access, shared } = this.#source;
+    const { replica, unwritten } = shared;
+    if (replica === undefined) return;
+    const here = shared.unsentEvents();
     // A tab that has stopped leading reads its former store until the mirror has loaded. That store may lack the last commit.
-    const isMoving = here === undefined && this.#host.unapplied !== undefined && !observed.isMirror;
-    const { engine } = observed;
+    const isMoving = here === undefined && access.unapplied !== undefined && !replica.isMirror;
     const paths = [
-      ...(this.#host.unapplied ?? []).map(({ path }) => path),
-      ...new PendingRemovals(engine).all.map(({ prefix }) => prefix).filter((prefix) => endOfName(prefix, 0) > 0),
+      ...(access.unapplied ?? []).map(({ path }) => path),
+      ...replica.removedPrefixes().filter((prefix) => endOfName(prefix, 0) > 0),
     ];
     const others = new Set([
       ...paths.map((path) => nameAt(path, 0)),
@@ -98,10 +89,8 @@ export class UnsentKeys {
       ...(this.#outbox?.keys ?? []),
       ...(isMoving ? this.#keys : []),
     ]);
-    // The store may come from another copy of hearsay, whose clocks do not mix with those of this one.
-    const unsent = new Clock();
-    (here ?? unsentIn(engine.store))?.forEach((actor, from, to) => unsent.add(actor, from, to));
-    const isChanged = !isMoving && this.#recorded.update(engine, unsent);
+    const unsent = clockFrom(here ?? replica.unsentEvents());
+    const isChanged = !isMoving && this.#recorded.update(replica, unsent);
     this.#isStale = false;
     if (!isChanged && sharedSet(this.#others, others) === this.#others) return;
     this.#others = others;

@@ -9,17 +9,10 @@
  * An older release writes no marks. So each batch also stores a *stamp* of the data, and all sets are dropped if the
  * stamp does not match when the store is opened.
  *
- *     q                           the stamp: the hash of the clock, and the fingerprint
- *     q 0 set prefix → …          the head of a set. `set` is two bytes, and `prefix` the path prefix of the rows
- *     q set s name → ""           a stale mark. `name` is the rest of the row's key, as in its path
- *     q set e index parts → …     an entry. `index` is one byte
- *     q set r name → …            the list of a row's entries, by which they are deleted when the row changes
- *     q set w name → …            the same for its entries in the index of words
- *
  * Invariant: while a set has its head, each row is indexed, marked, changed in the open batch, or ahead of the build.
  * Deleting the head drops the set. A manager deletes the other keys later.
  *
- * These keys and their values are stored, so their formats must not change.
+ * src/core/schema/index-keys.ts lists the stored keys.
  */
 import { hasPrefix, toByteString } from '../../../../crdts/encoding/bytes.ts';
 import type { Engine } from '../../../../crdts/engine/engine.ts';
@@ -28,45 +21,24 @@ import { endOfPrefix, type Path } from '../../../../crdts/encoding/path.ts';
 import { NO_BYTES } from '../../../../crdts/records/record.ts';
 import type { Key, OrderedStore } from '../../../../crdts/ordered/store.ts';
 import { FINGERPRINT_KEY } from '../../../../crdts/engine/key-layout.ts';
-
-export const STAMP_KEY = 'q\0\0';
-export const HEADS = 'q\0\0\0';
-/** The offset of the path prefix in the key of a head. */
-export const PREFIX_AT = 6;
-
-/** A set with more marks is dropped. Reading that many rows takes a query about 200 ms. */
-export const MARKS_MAX = 10_000;
+import {
+  CHECKSUM_BYTES,
+  HEADS,
+  type IndexEntry,
+  keysOfSet,
+  MARKS_MAX,
+  PREFIX_AT,
+  STAMP_KEY,
+  unpackEntries,
+  unpackWords,
+  type WordBudget,
+} from '../../schema/index-keys.ts';
 
 /** The entries of words that one batch writes or deletes, in all sets. They take about 10 MB and 50 ms. */
 const BATCH_WORDS_MAX = 20_000;
 
-/** Returns the prefix of a set's other keys. */
-export const keysOfSet = (head: Key): Key => STAMP_KEY + head.slice(HEADS.length, PREFIX_AT);
-
-/** The values that a manager writes start with a checksum. */
-export const CHECKSUM_BYTES = 3;
-
-/** A row in one index, or one element of its set: the parts of its key, and the kinds of its values (src/app/collections/indexes/keys.ts). */
-export interface IndexEntry {
-  readonly index: number;
-  readonly parts: string;
-  readonly kinds: string;
-}
-
-/** A row in the index of words. The parts of each entry are one of `words`, and `id`. */
-export interface WordList {
-  readonly index: number;
-  readonly id: string;
-  readonly words: readonly string[];
-}
-
-/** The work on words that a batch or a background step may still do. Its last row may overdraw it. */
-export interface WordBudget {
-  entriesLeft: number;
-}
-
-export interface IndexSet {
-  /** Updates the entries of these rows. It must not write records. The index manager assigns it. */
+interface IndexSet {
+  /** Updates the entries of these rows. It must not write records. */
   keeper?: (names: ReadonlySet<string>) => void;
   markCount?: number;
 }
@@ -93,6 +65,10 @@ export class IndexSets {
       this.drop();
   }
 
+  get keys(): OrderedStore {
+    return this.#engine.store;
+  }
+
   #stamp(): Uint8Array {
     const { clock, store } = this.#engine;
     return Uint8Array.of(...hashBytes(clock), ...(store.get(FINGERPRINT_KEY) ?? []));
@@ -103,6 +79,11 @@ export class IndexSets {
     const prefix = head.slice(PREFIX_AT);
     this.sets.set(head, {});
     this.open.set(prefix, this.open.get(prefix) ?? new Set());
+  }
+
+  /** From now on, `keeper` indexes the changed rows of this set. */
+  keep(head: Key, keeper: NonNullable<IndexSet['keeper']>): void {
+    this.sets.get(head)!.keeper = keeper;
   }
 
   /** Drops these sets, by default all. */
@@ -195,31 +176,4 @@ function deleteAll(store: OrderedStore, keys: Key, entries: readonly IndexEntry[
     store.delete(key);
   }
   return entries.length > 0;
-}
-
-/** Reads a row's list of words: one byte for the index, the part of the id, and the part of each word. */
-export function unpackWords(bytes: string): WordList {
-  const [id = '', ...words] = bytes.slice(1).match(TEXT_PART) ?? [];
-  return { index: bytes.charCodeAt(0), id, words };
-}
-
-/** A zero ends it, unless that is the second or third byte of a character (src/app/collections/indexes/keys.ts). */
-const TEXT_PART = /(?:[\x01-\x7f]|[\x80-\xbf].|\xc0..)+\0/gs;
-
-/**
- * Reads a row's list of entries. Each has two bytes for the length of its parts, the parts, the kinds, and a zero. The list begins with
- * one entry per index. The further elements of sets follow, and their kinds end with `@` and the number of their index. A release
- * without indexes of sets does not find those, and drops the index set.
- */
-export function unpackEntries(bytes: string): IndexEntry[] {
-  const entries: IndexEntry[] = [];
-  for (let at = 0; at < bytes.length; ) {
-    const middle = at + 2 + ((bytes.charCodeAt(at) << 8) | bytes.charCodeAt(at + 1));
-    const end = bytes.indexOf('\0', middle);
-    if (end < 0) return [];
-    const [kinds = '', index = entries.length] = bytes.slice(middle, end).split('@');
-    entries.push({ index: Number(index), parts: bytes.slice(at + 2, middle), kinds });
-    at = end + 1;
-  }
-  return entries;
 }

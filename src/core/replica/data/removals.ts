@@ -25,9 +25,7 @@ import type { StoredRecord, SentRecord } from '../../../../crdts/records/record.
 import { EDITED_SUFFIX, ID_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
 import { type Claim, FairShare, OWNER_USER } from '../../cluster/fair-share.ts';
 import { PendingRemovals } from './pending-removals.ts';
-
-/** Records examined per slice: about 10 ms. A smaller removal is an ordinary batch and does not need this module. */
-export const SLICE_RECORDS = 128;
+import { SLICE_RECORDS } from '../../../../crdts/handles/host.ts';
 
 /**
  * Concurrent removals, which users share. Every record that is read or written is checked against each, but a short

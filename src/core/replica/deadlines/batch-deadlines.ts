@@ -22,7 +22,15 @@ import { unhide } from '../../../../crdts/records/hidden.ts';
 import { documentsAt } from '../../../../crdts/documents/chunk-path.ts';
 import { endOfPrefix, keyPrefixOf, nameAt, type Path, TYPE_BYTES } from '../../../../crdts/encoding/path.ts';
 import { isPresent } from '../../../../crdts/handles/host.ts';
-import { type Entry, expiryOf, hasLiveEntry, liveEntries, namesOf, ofKind } from '../../../../crdts/records/record.ts';
+import {
+  type Entry,
+  expiryOf,
+  hasLiveEntry,
+  liveEntries,
+  namesOf,
+  ofKind,
+  except,
+} from '../../../../crdts/records/record.ts';
 import type { Edit } from '../../../../crdts/records/records.ts';
 import { stockRecordAt } from '../../../../crdts/stocks/stock-path.ts';
 import { replaceChunks } from '../../../../crdts/types/chunks.ts';
@@ -32,7 +40,6 @@ import type { ShownRecords } from '../data/shown-records.ts';
 import { chainNameOf } from '../rules/validation/forwarded.ts';
 import type { BatchView } from '../rules/validation/features.ts';
 import { type Change, isCounter, type Refusal } from '../rules/validation/rule.ts';
-import { except } from '../rules/compensation/values.ts';
 
 /** The reason for refusing a write whose revivals the member does not remove. */
 export const HAS_EXPIRED = 'The key has expired, and this write would bring back its values.';

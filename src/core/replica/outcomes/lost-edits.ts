@@ -41,7 +41,7 @@ import { isSeal, isStockFlag } from '../../../../crdts/stocks/stock-records.ts';
 import { encodeValue } from '../../../../crdts/types/register.ts';
 import { isOn } from '../../../../crdts/types/toggle.ts';
 import { endOfKeys } from '../../../../crdts/ordered/stored-map.ts';
-import { batchOf, dotOfId, timeOf } from '../../cluster/notices.ts';
+import { batchOf, dotOfId, timeOf, ROW_DELETED } from '../../cluster/notices.ts';
 import type { Core } from '../../sync/core.ts';
 import type { Link } from '../../sync/link.ts';
 import { editsIn, encodeLostEdits, LOST_ROWS, type LostEdit, lostEditsAt } from './lost-rows.ts';
@@ -49,7 +49,7 @@ import type { Outcomes } from './outcomes.ts';
 import type { RefusalInbox } from './refusal-inbox.ts';
 import type { RoleParts } from '../role.ts';
 import { StockAdditions } from '../stock/stock-additions.ts';
-import { REFUSED, refusalsIn, ROW_DELETED } from './stored-refusals.ts';
+import { REFUSED, refusalsIn } from './stored-refusals.ts';
 
 export class LostEdits {
   readonly #parts: RoleParts;

@@ -13,22 +13,11 @@
 import { Writer } from '../../../../crdts/encoding/bytes.ts';
 import { documentOf } from '../../../../crdts/documents/chunk-path.ts';
 import type { Engine } from '../../../../crdts/engine/engine.ts';
-import { type Host, isPresent, removalsUnder } from '../../../../crdts/handles/host.ts';
-import { endOfPrefix, parsePath, type Path, typeOf } from '../../../../crdts/encoding/path.ts';
+import type { Host } from '../../../../crdts/handles/host.ts';
+import { endOfPrefix, parsePath, type Path } from '../../../../crdts/encoding/path.ts';
 import { type Entry, NO_BYTES, ofKind, TOMBSTONE } from '../../../../crdts/records/record.ts';
-import type { Edit } from '../../../../crdts/records/records.ts';
-import {
-  EDITED,
-  EDITED_SUFFIX,
-  ID_SUFFIX,
-  isTrashMark,
-  ORDER,
-  PURGED,
-  PURGED_SUFFIX,
-  TRASHED,
-} from '../../../../crdts/rows/row-layout.ts';
+import { EDITED, isTrashMark, ORDER, PURGED, TRASHED } from '../../../../crdts/rows/row-layout.ts';
 import { isLedgerPath } from '../../../../crdts/stocks/stock-path.ts';
-import { isStockFlag } from '../../../../crdts/stocks/stock-records.ts';
 import type { Key, OrderedStore } from '../../../../crdts/ordered/store.ts';
 import { isEntered } from '../../../../crdts/causality/timestamp.ts';
 import { counterValue } from '../../../../crdts/types/counter.ts';
@@ -37,6 +26,7 @@ import { isOn } from '../../../../crdts/types/toggle.ts';
 import type { Identity } from '../../cluster/identity.ts';
 import { dotOfId, idOf, readRecord, type RefusedRecord, writeRecord } from '../../cluster/notices.ts';
 import { readChecksummed, withChecksum } from '../../sync/checksummed.ts';
+import { hasLeftovers } from '../../../../crdts/rows/leftovers.ts';
 
 export const LOST_ROWS: Key = 'h\0\0sl';
 
@@ -75,26 +65,13 @@ export function editsIn(path: Path, entries: readonly Entry[]): LostEdit[] {
   });
 }
 
-/** The host of a store or space, with the optional access to its engine that `unclaimedIn` needs. */
-export type RowHost = Host<unknown> & {
-  readonly context?:
-    | {
-        readonly observed:
-          | { readonly engine: Engine; readonly identity?: Pick<Identity, 'nodes' | 'nodeOf'> | undefined }
-          | undefined;
-      }
-    | undefined;
-};
-
-/**
- * Whether the row has leftovers: an update has set its flag `~edited`, but it has no `id`. The result is false while
- * the row has `~purged`. Members look for that field to remove the children of a purged row, so it must stay until they
- * have.
- */
-export function hasLeftovers(host: RowHost, map: Path): boolean {
-  const has = (suffix: Path): boolean => isPresent(map + suffix, host.entries(map + suffix), 0);
-  return has(EDITED_SUFFIX) && !has(ID_SUFFIX) && !has(PURGED_SUFFIX);
+interface RowReplica {
+  readonly engine: Engine;
+  readonly identity?: Pick<Identity, 'nodes' | 'nodeOf'> | undefined;
 }
+
+/** The host of a store or space, with the optional access to its engine that `unclaimedIn` needs. */
+export type RowHost = Host<unknown> & { readonly context?: { readonly observed: RowReplica | undefined } | undefined };
 
 /**
  * Returns the *unclaimed* leftovers of a row: values that a leaf may have written, and that this store has not copied
@@ -103,8 +80,11 @@ export function hasLeftovers(host: RowHost, map: Path): boolean {
  */
 export function unclaimedIn(host: RowHost, map: Path): LostEdit[] {
   const observed = host.context?.observed;
-  if (observed === undefined || !hasLeftovers(host, map)) return [];
-  const { engine, identity } = observed;
+  return observed !== undefined && hasLeftovers(host, map) ? unclaimedAmongLeftovers(observed, map) : [];
+}
+
+/** Like `unclaimedIn`, for a row that is known to have leftovers. */
+export function unclaimedAmongLeftovers({ engine, identity }: RowReplica, map: Path): LostEdit[] {
   const copied = new Set(lostEditsAt(engine.store, map)?.map(({ id }) => id));
   const mayBeOfLeaf = (id: string): boolean =>
     identity?.nodes().get(identity.nodeOf(dotOfId(id)[0]) ?? '')?.entry.role !== 'member';
@@ -112,30 +92,6 @@ export function unclaimedIn(host: RowHost, map: Path): LostEdit[] {
     .flatMap(([path, { entries }]) => editsIn(path, entries))
     .filter(({ id }) => !copied.has(id) && mayBeOfLeaf(id));
 }
-
-/**
- * Returns the batch that inserts a row where a deleted row had the same id. It has the insert's `edits`, and removes
- * the old row's leftovers. Unclaimed values stay as if they were concurrent with the insert, which gives the same
- * result as if they had arrived after it. A stock's flag never stays, because the new row would get the old row's whole
- * amount.
- */
-export function overLeftovers(host: RowHost, map: Path, edits: readonly Edit[]): Edit[] {
-  const kept = new Set(unclaimedIn(host, map).flatMap(({ path }) => (isStockFlag(path) ? [] : path)));
-  return [
-    ...removalsUnder(host, map).filter(({ path }) => !kept.has(path)),
-    ...edits.map((edit) => (kept.has(edit.path) && typeOf(edit.path) === 'register' ? beside(edit) : edit)),
-  ];
-}
-
-/** Changes the edit of a register so that it adds its value beside the existing ones, instead of replacing them. */
-export const beside = (edit: Edit): Edit => ({
-  ...edit,
-  isBeside: true,
-  decide(keep, dot) {
-    const decision = edit.decide([], dot);
-    return decision && { ...decision, keep };
-  },
-});
 
 /**
  * Returns the edits under a row's key, or null if that key is absent or corrupt. The list is empty while the leaf

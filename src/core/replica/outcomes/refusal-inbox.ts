@@ -28,6 +28,7 @@ import {
   type RefusedRecord,
   summaryOf,
   timeOf,
+  type StoredRefusal,
 } from '../../cluster/notices.ts';
 import type { Core } from '../../sync/core.ts';
 import type { Link } from '../../sync/link.ts';
@@ -42,7 +43,6 @@ import {
   refusalsIn,
   refusedDotsOf,
   RANGES_MAX,
-  type StoredRefusal,
   stateIn,
   UNLISTED,
 } from './stored-refusals.ts';

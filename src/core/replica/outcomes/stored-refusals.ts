@@ -16,7 +16,6 @@
 import { Reader, Writer } from '../../../../crdts/encoding/bytes.ts';
 import { Clock } from '../../../../crdts/causality/clock.ts';
 import type { Actor } from '../../../../crdts/causality/dot.ts';
-import { NO_BYTES } from '../../../../crdts/records/record.ts';
 import type { Key, OrderedStore } from '../../../../crdts/ordered/store.ts';
 import {
   readRecord,
@@ -25,6 +24,8 @@ import {
   type BatchRefusal,
   writeRecord,
   writeBatchRefusal,
+  BLANK,
+  type StoredRefusal,
 } from '../../cluster/notices.ts';
 import { readChecksummed, withChecksum } from '../../sync/checksummed.ts';
 
@@ -38,26 +39,6 @@ const WITHHELD_RANGES: Key = 'h\0\0sw';
 export const RANGES_MAX = 2_000;
 /** The prefix of the ids of local state. No release lists such an id among the refused writes. */
 export const UNLISTED = '~';
-
-/**
- * The reason of an item that stands for a whole stored document, and has no change of its own
- * (src/app/collections/orphans/orphan-documents.ts).
- */
-export const ORPHAN_DOCUMENT_REASON = 'What the document belongs to was deleted, or was never saved.';
-/** The reason of an edit that was lost to a concurrent delete of its row (lost-edits.ts). */
-export const ROW_DELETED = 'The row was deleted.';
-/** The end of the reason for a write to a row that does not exist. The name of the collection comes before it. */
-export const NO_ROW_REASON = 'has no such row. It may have been deleted, or its insert may have been refused.';
-
-export interface StoredRefusal extends RefusedRecord, BatchRefusal {}
-
-/**
- * Whether a write was not saved because its row is gone. Members, rules and leader tabs of 0.5.0 or earlier do not set
- * the flag `lacksRow`, so without it the reason is searched for the last two texts above. Leaves of those releases
- * search for the same texts, so the texts must not change.
- */
-export const lacksRow = ({ lacksRow: isStated, reason }: Pick<BatchRefusal, 'lacksRow' | 'reason'>): boolean =>
-  isStated ?? (reason === ROW_DELETED || reason.includes(NO_ROW_REASON));
 
 export interface RefusalState {
   /**
@@ -80,12 +61,6 @@ interface DotRange {
   readonly from: number;
   to: number;
 }
-
-/** A template for a stored item: a batch of one record that has no key, value or reason. */
-export const BLANK: Omit<StoredRefusal, 'id'> = {
-  ...{ key: '', fields: [], type: 'register', slot: '', element: NO_BYTES, value: NO_BYTES, isDropped: true },
-  ...{ reason: '', atMs: 0, batchSize: 1, batchCount: 1, missingCount: 0 },
-};
 
 const CORRUPT = { ...BLANK, reason: 'A refused write is corrupt on this device.' };
 

@@ -15,7 +15,7 @@
  */
 import { Writer } from '../../../../crdts/encoding/bytes.ts';
 import { endOfName, type Path, SYSTEM } from '../../../../crdts/encoding/path.ts';
-import { type Entry, NO_BYTES, ofKind } from '../../../../crdts/records/record.ts';
+import { type Entry, NO_BYTES, ofKind, except } from '../../../../crdts/records/record.ts';
 import { isClosure } from '../../../../crdts/rows/closed-mark.ts';
 import { ID_SUFFIX, PURGED_SUFFIX, TRASHED_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
 import type { Key, OrderedStore } from '../../../../crdts/ordered/store.ts';
@@ -23,7 +23,6 @@ import { endOfKeys } from '../../../../crdts/ordered/stored-map.ts';
 import { readChecksummed, withChecksum } from '../../sync/checksummed.ts';
 import type { Core, Now } from '../../sync/core.ts';
 import { SKEW_MAX_MS } from '../checks/wall-clock.ts';
-import { except } from '../rules/compensation/values.ts';
 import type { Writing } from '../writing.ts';
 import { PurgeClocks } from './purge-clocks.ts';
 

@@ -6,7 +6,6 @@ import * as Y from 'yjs';
 import { PURGED_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
 import { removeRecord } from '../../../../crdts/types/register.ts';
 import { turnOn } from '../../../../crdts/types/toggle.ts';
-import { refusalsOf } from '../../../../src/api/store/space/refusals.ts';
 import { explainRow, type RefusedAction, refusedActions, saveAgain } from '../../../../src/app/accounts/index.ts';
 import {
   collection,
@@ -130,8 +129,8 @@ const WHOLE = {
   texts: ['Boil', 'Pour'],
 };
 const notesOn = (store: Store) =>
-  refusalsOf(hostOf(store).context)
-    .between('~', '~~')
+  hostOf(store)
+    .shared.refusals.between('~', '~~')
     .filter(({ id }) => /moved-|undone-/.test(id));
 
 describe.each([true, false])('with rules: %s', { timeout: 90_000 }, (hasRules) => {

@@ -3,7 +3,6 @@ import { describe, expect, test, vi } from 'vitest';
 import { explainRow, refusedActions, saveAgain } from '../../../../src/app/accounts/index.ts';
 import { collection, counter, defineCollection, ref, rowRules } from '../../../../src/app/collections/index.ts';
 import { hostOf } from '../../../../crdts/handles/host-owner.ts';
-import { refusalsOf } from '../../../../src/api/store/space/refusals.ts';
 import { sourceOf } from '../../../../src/app/live/source.ts';
 import { generateKey, issueToken, type OpenOptions, type Store } from '../../../../src/index.ts';
 import { openProxied } from '../../../support/features/files.ts';
@@ -138,8 +137,8 @@ test('a parent that has been saved since is still the cause', async () => {
 test('a device removes the titles that its user may no longer read', async () => {
   const { proxy, ann, openAnn } = await setUp(undefined);
   const keptOn = (store: Store): string =>
-    refusalsOf(hostOf(store).context)
-      .between('~', '~~')
+    hostOf(store)
+      .shared.refusals.between('~', '~~')
       .map(({ value }) => Buffer.from(value).toString())
       .join();
   await collection(ann, tasks).update('t', { project: 'garden' });

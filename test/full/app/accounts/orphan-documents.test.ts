@@ -6,10 +6,8 @@ import * as Y from 'yjs';
 import { keyPrefix, typed } from '../../../../crdts/encoding/path.ts';
 import { ID_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
 import { eraserOf } from '../../../../src/api/http/data/rows/cascade.ts';
-import { refusalsOf } from '../../../../src/api/store/space/refusals.ts';
 import { refusedActions } from '../../../../src/app/accounts/index.ts';
 import { collection, defineCollection, defineRules, defineSchema, ref } from '../../../../src/app/collections/index.ts';
-import { ownEventsOf } from '../../../../src/app/collections/orphans/orphan-rows.ts';
 import { SavedReferences } from '../../../../src/app/collections/orphans/saved-references.ts';
 import { outlineOf } from '../../../../src/app/collections/schema-description/outline.ts';
 import { HearsayProvider, refusedDocument } from '../../../../src/app/documents/yjs.ts';
@@ -23,6 +21,7 @@ import { generateKey, issueToken, type OpenOptions, type Store } from '../../../
 import { openLeaf, openProxied } from '../../../support/features/files.ts';
 import { fakeLocalStorage } from '../../../support/browser/local-storage.ts';
 import { afterEachTidy, later, openStore, temporaryDir, until } from '../../../support/stores.ts';
+import { clockFrom } from '../../../../crdts/causality/clock.ts';
 
 Object.assign(globalThis, { localStorage: fakeLocalStorage(), WebSocket });
 afterEachTidy();
@@ -185,9 +184,9 @@ test('a saved document that a delete of the key leaves is not listed, but a conc
   const ann = await openUser('ann');
   for (const id of ['saved', 'edited', 'new']) await collection(ann, tasks).insert({ id });
   await Promise.all(['saved', 'edited'].map((id) => type(ann, 'Tea', `tasks/${id}/body`)));
-  const { context } = hostOf(ann);
-  const saved = new SavedReferences(refusalsOf(context), 'tasks', 'chunks');
-  const written = ownEventsOf(context!.observed!);
+  const { shared } = hostOf(ann);
+  const saved = new SavedReferences(shared, 'tasks', 'chunks');
+  const written = clockFrom(shared.replica!.ownEvents());
   await until(() => saved.load() && saved.events.contains(written));
   proxy.cut();
   for (const id of ['edited', 'new']) await type(ann, 'Milk', `tasks/${id}/body`);

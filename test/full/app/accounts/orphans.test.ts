@@ -16,7 +16,6 @@ import { filesOf } from '../../../../src/app/files/index.ts';
 import { liveStatus, undoHistory } from '../../../../src/app/live/index.ts';
 import { hostOf } from '../../../../crdts/handles/host-owner.ts';
 import { encodeValue } from '../../../../crdts/types/register.ts';
-import { refusalsOf } from '../../../../src/api/store/space/refusals.ts';
 import { open as openPage } from '../../../../src/browser/open.ts';
 import {
   generateKey,
@@ -147,8 +146,8 @@ describe.each([
     const { ann, bob, openAnn } = await setUp(validate, 'bob');
     await collection(ann, comments).insert({ ...COMMENT, id: 'c' });
     const isSaved = (): boolean =>
-      refusalsOf(hostOf(ann).context)
-        .between('~', '~~')
+      hostOf(ann)
+        .shared.refusals.between('~', '~~')
         .some(({ id }) => id.includes('saved-'));
     await until(() => isSaved() && shownOn(bob) === 1);
     await ann.close();
@@ -191,8 +190,8 @@ test('the comment on an orphan is listed as unsaved once that is dismissed, alth
   await resultOf(collection(bob, tasks).delete('a'));
   proxy.mend();
   const hasSavedComments = (): boolean =>
-    refusalsOf(hostOf(ann).context)
-      .between('~', '~~')
+    hostOf(ann)
+      .shared.refusals.between('~', '~~')
       .some(({ key }) => key === 'comments/');
   await until(() => listedOn(ann).length === 1 && hasSavedComments());
   await refusedOn(ann).dismiss(refusedOn(ann).get()[0]!.id);
@@ -202,8 +201,8 @@ test('the comment on an orphan is listed as unsaved once that is dismissed, alth
 test('a saved comment is listed as unsaved after its task, if an offline delete above that came first', async () => {
   const { ann, bob, proxy, openAnn } = await setUp(undefined, 'bob');
   const hasNote = (kind: string): boolean =>
-    refusalsOf(hostOf(ann).context)
-      .between('~', '~~')
+    hostOf(ann)
+      .shared.refusals.between('~', '~~')
       .some(({ id, key }) => key === 'comments/' && id.includes(kind));
   proxy.cut();
   await collection(bob, tasks).delete('a');
@@ -399,7 +398,7 @@ test('an orphan that a full list of refusals drops is not taken for a dismissed 
   await resultOf(bob.delete('tasks/a'));
   proxy.mend();
   await until(() => listedOn(ann).length === 1);
-  const refusals = refusalsOf(hostOf(ann).context);
+  const refusals = hostOf(ann).shared.refusals;
   const large = { ...refusals.list[0]!, key: 'other', fields: [], value: encodeValue('x'.repeat(1_000_000)) };
   await refusals.change(
     [],

@@ -8,7 +8,6 @@ import { NOTICES } from '../../../../src/core/cluster/notices.ts';
 import { collection, counter, defineCollection, set, storedAs } from '../../../../src/app/collections/index.ts';
 import { generateKey, type OpenOptions, type Rule, type Store } from '../../../../src/index.ts';
 import { hostOf } from '../../../../crdts/handles/host-owner.ts';
-import { refusalsOf } from '../../../../src/api/store/space/refusals.ts';
 import { startDeadEnd, startValve } from '../../../support/network/valve.ts';
 import { openCluster } from '../../../support/features/spaces.ts';
 import { afterEachTidy, later, openStore, temporaryDir, until } from '../../../support/stores.ts';
@@ -119,7 +118,7 @@ test('successive refusals of the same fields are one item, and every refused dot
   ]);
   await Promise.all(list.get().map(({ id }) => list.dismiss(id)));
   expect(refusedWrites(leaf).get()).toEqual([]);
-  expect(dots.filter(({ actor, n }) => !refusalsOf(hostOf(leaf).context).dots.has(actor, n))).toEqual([]);
+  expect(dots.filter(({ actor, n }) => !hostOf(leaf).shared.refusals.dots.has(actor, n))).toEqual([]);
 });
 
 test('more refusals than members hold, a wide batch and the largest value all come back, and survive a restart', async () => {

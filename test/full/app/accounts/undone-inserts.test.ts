@@ -2,17 +2,15 @@
 import { describe, expect, test } from 'vitest';
 import * as Y from 'yjs';
 import { hostOf } from '../../../../crdts/handles/host-owner.ts';
-import { LocalState } from '../../../../src/api/store/space/local-state.ts';
-import { refusalsOf } from '../../../../src/api/store/space/refusals.ts';
 import { explainRow, refusedActions, saveAgain } from '../../../../src/app/accounts/index.ts';
 import { collection, defineCollection, ref, rowRules } from '../../../../src/app/collections/index.ts';
-import { ownEventsOf } from '../../../../src/app/collections/orphans/orphan-rows.ts';
 import { HearsayProvider } from '../../../../src/app/documents/yjs.ts';
 import { undoHistory } from '../../../../src/app/live/index.ts';
 import { generateKey, issueToken, type Store } from '../../../../src/index.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { openProxied } from '../../../support/features/files.ts';
 import { afterEachTidy, openStore, temporaryDir, until } from '../../../support/stores.ts';
+import { clockFrom } from '../../../../crdts/causality/clock.ts';
 
 afterEachTidy();
 
@@ -65,9 +63,12 @@ async function setUp(hasTrash: boolean, hasRules: boolean) {
 
 /** Waits until the device has stored that all its writes to the collection are saved. */
 function untilSaved(store: Store, kind: 'saved' | 'chunks', name: string): Promise<void> {
-  const { context } = hostOf(store);
-  const own = ownEventsOf(context!.observed!);
-  return until(() => new LocalState(refusalsOf(context), kind).get(`${name}/`)?.events.contains(own) === true);
+  const { shared } = hostOf(store);
+  const own = clockFrom(shared.replica!.ownEvents());
+  return until(() => {
+    const saved = shared.localState(kind).get(`${name}/`);
+    return saved !== undefined && clockFrom(saved.events).contains(own);
+  });
 }
 
 describe.each([false, true])('with rules: %s', (hasRules) => {

@@ -22,7 +22,7 @@ import { Layout } from '../../../../src/app/collections/indexes/layout.ts';
 import { undoHistory } from '../../../../src/app/live/index.ts';
 import { sourceOf } from '../../../../src/app/live/source.ts';
 import { open as openTab } from '../../../../src/browser/open.ts';
-import { IndexSets, MARKS_MAX } from '../../../../src/core/replica/data/index-sets.ts';
+import { IndexSets } from '../../../../src/core/replica/data/index-sets.ts';
 import { compact, restore, type Store } from '../../../../src/index.ts';
 import { compileChild } from '../../../support/processes/compile-child.ts';
 import { indexed, indexKeysOf, observedOf, reading } from '../../../support/features/indexes.ts';
@@ -31,6 +31,7 @@ import { openMember } from '../../../support/features/spaces.ts';
 import { findingsInDir } from '../../../support/storage/findings.ts';
 import { afterEachTidy, codeThrown, later, openStore, temporaryDir, until } from '../../../support/stores.ts';
 import { startValve, writeWithGap } from '../../../support/network/valve.ts';
+import { MARKS_MAX } from '../../../../src/core/schema/index-keys.ts';
 
 afterEachTidy();
 afterEach(() => void vi.restoreAllMocks());

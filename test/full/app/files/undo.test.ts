@@ -14,7 +14,6 @@ import { hostOf } from '../../../../crdts/handles/host-owner.ts';
 import { writtenBackIn } from '../../../../src/app/live/written-back.ts';
 import { FileContents } from '../../../../src/runtime/files/contents.ts';
 import { CHUNK_BYTES, KEEP_MS } from '../../../../src/core/protocol/files.ts';
-import type { AskMember } from '../../../../src/api/store/features/feature.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { drain } from '../../../support/features/feeds.ts';
 import {
@@ -27,6 +26,7 @@ import {
 } from '../../../support/features/files.ts';
 import { fakeLocalStorage } from '../../../support/browser/local-storage.ts';
 import { afterEachTidy, later, openStore, QUICK, temporaryDir, until } from '../../../support/stores.ts';
+import type { AskMember } from '../../../../src/api/access/features.ts';
 
 Object.assign(globalThis, { localStorage: fakeLocalStorage(), WebSocket });
 afterEachTidy();

@@ -3,7 +3,6 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { afterEach, expect, test, vi } from 'vitest';
 import { generateKey, issueToken, type OpenOptions, type Store } from '../../../../src/index.ts';
 import { WAIT_MS } from '../../../../src/app/live/cause-wait.ts';
-import { hostOf } from '../../../../crdts/handles/host-owner.ts';
 import { Source, sourceOf } from '../../../../src/app/live/source.ts';
 import { openLmdb } from '../../../../src/platform/storage/lmdb/lmdb.ts';
 import { FaultStorage } from '../../../support/storage/fault-storage.ts';
@@ -87,21 +86,6 @@ test.each(['memory', 'disk'])(
   },
 );
 
-// An app may bundle hearsay/live, and import the store from a node of another release (record-hooks.ts).
-test.skipIf(!hasRelease('0.4.0'))('a batch appears in one step on a store of 0.4.0', async () => {
-  const older = await buildRelease('0.4.0').load<{ open(options: OpenOptions): Promise<Store> }>('hearsay');
-  const { leaf, valve } = await heldBack(undefined, async (options) => {
-    const store = await older.open(options);
-    later(() => store.close());
-    return store;
-  });
-  const steps = stepsOf(leaf, all);
-  expect(all(viewOf(leaf))).toEqual(OLD);
-  valve.open();
-  await until(() => sourceOf(leaf).isSettled);
-  expect(steps).toEqual([NEW]);
-});
-
 test('local writes to held-back records show immediately and only once, without the remote batch', async () => {
   const { leaf, valve } = await heldBack();
   const steps = stepsOf(leaf, all);
@@ -151,7 +135,7 @@ test('a change whose causal dependency never arrives is shown as loading, and th
 
 test('a source that starts in the middle of a catch-up is loading', async () => {
   const { leaf, valve } = await heldBack();
-  const source = (hostOf(leaf).context!.observer = new Source(leaf));
+  const source = new Source(leaf);
   expect([source.isLoading, all(viewOf(leaf))]).toEqual([true, NEW]);
   valve.open();
   await until(() => !source.isLoading);
@@ -201,7 +185,7 @@ test('an empty store is loading while its first dial is slow, and until that fai
   const [socket] = (await dialled) as [Socket];
   server.close();
   skippedMs += FIRST_DATA_MS;
-  source.pathsChanged([]);
+  source.pathsChanged([], false);
   await Promise.resolve();
   const { isLoading } = source;
   socket.destroy();
@@ -218,7 +202,7 @@ test('an empty store is loading for as long as its token function takes', async 
   const join = [member.address as string];
   const source = sourceOf(await openStore({ storage: 'memory', role: 'leaf', join, token: () => token }));
   skippedMs += FIRST_CONTACT_MS;
-  source.pathsChanged([]);
+  source.pathsChanged([], false);
   await Promise.resolve();
   expect(source.isLoading).toBe(true);
   give(issueToken(key, { user: 'ann', write: [''] }));

@@ -3,9 +3,9 @@ import { expect, test } from 'vitest';
 import { Clock } from '../../../../crdts/causality/clock.ts';
 import { Writer } from '../../../../crdts/encoding/bytes.ts';
 import { encodeValue } from '../../../../crdts/types/register.ts';
-import { type LocalItems, LocalState } from '../../../../src/api/store/space/local-state.ts';
-import type { Refusals, StoredRefusal } from '../../../../src/api/store/space/refusals.ts';
-import { BLANK } from '../../../../src/core/replica/outcomes/stored-refusals.ts';
+import { StoredState } from '../../../../src/api/store/space/local-state.ts';
+import { BLANK, type StoredRefusal } from '../../../../src/core/cluster/notices.ts';
+import type { LocalItems, Refusals } from '../../../../src/api/access/local.ts';
 
 const events = new Clock();
 const clock = new Writer();
@@ -61,9 +61,9 @@ const KINDS = Object.keys(CASES) as (keyof LocalItems)[];
 
 const recordOf = (kind: keyof LocalItems): StoredRefusal => ({ ...BLANK, key: CASES[kind][0].key, ...CASES[kind][1] });
 
-function stateOf(kind: keyof LocalItems, records: readonly StoredRefusal[]): LocalState<keyof LocalItems> {
+function stateOf(kind: keyof LocalItems, records: readonly StoredRefusal[]): StoredState<keyof LocalItems> {
   const between: Refusals['between'] = (start, end) => records.filter(({ id }) => id >= start && id < end);
-  return new LocalState({ between } as Refusals, kind);
+  return new StoredState({ between } as Refusals, kind);
 }
 
 test.each(KINDS)('%s: an item is stored as released versions store it', (kind) => {

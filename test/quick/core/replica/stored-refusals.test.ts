@@ -1,8 +1,7 @@
 /** How a leaf tells that a write was refused for a missing row. */
 import { expect, test } from 'vitest';
 import { Reader, Writer } from '../../../../crdts/encoding/bytes.ts';
-import { readBatchRefusal, writeBatchRefusal } from '../../../../src/core/cluster/notices.ts';
-import { BLANK, lacksRow } from '../../../../src/core/replica/outcomes/stored-refusals.ts';
+import { readBatchRefusal, writeBatchRefusal, BLANK, lacksRow } from '../../../../src/core/cluster/notices.ts';
 
 const NO_ROW = 'tasks has no such row. It may have been deleted, or its insert may have been refused.';
 

@@ -26,7 +26,6 @@ import { setRegister } from '../../../../../crdts/types/register.ts';
 import { turnOn } from '../../../../../crdts/types/toggle.ts';
 import type { Value } from '../../../../../crdts/encoding/value.ts';
 import { additionsOf } from '../../../../core/replica/data/import-items.ts';
-import { overLeftovers } from '../../../../core/replica/outcomes/lost-rows.ts';
 import type { DescribedCollection } from '../../../../core/schema/catalog.ts';
 import type { DescribedField } from '../../../../core/schema/described-field.ts';
 import {
@@ -42,6 +41,8 @@ import type { ProposedRow } from '../rows/relations.ts';
 import { hasTwoForms } from './columns.ts';
 import { elementsByText, inputShowing, isSameValue, shownValue } from './shown-values.ts';
 import { StoredRow } from './stored-row.ts';
+import { overLeftovers } from '../../../../../crdts/rows/leftovers.ts';
+import { unclaimedIn } from '../../../../core/replica/outcomes/lost-rows.ts';
 
 export interface GivenRow {
   readonly id: string;
@@ -103,7 +104,7 @@ export class RowPlan implements ProposedRow {
     const mark = state === 'present' ? turnOn(map + EDITED_SUFFIX, 0) : setRegister(map + ID_SUFFIX, this.id, 0);
     const edits = [mark, ...this.#edits];
     if (position !== undefined) edits.push({ ...setRegister(map + ORDER_SUFFIX, position, 0), origin: 'default' });
-    host.write(state === 'leftovers' ? overLeftovers(host, map, edits) : edits);
+    host.write(state === 'leftovers' ? overLeftovers(host, map, edits, unclaimedIn(host, map)) : edits);
     for (const [path, amount] of this.#newStocks) {
       if (state !== 'present') host.write(sealsOf(host, path));
       new StockHandle(host, path).add(amount);

@@ -28,7 +28,6 @@ import { stockRecordAt } from '../../../../../crdts/stocks/stock-path.ts';
 import { sealsOf } from '../../../../../crdts/stocks/stock-records.ts';
 import { setRegister } from '../../../../../crdts/types/register.ts';
 import { Refusal } from '../../../../core/quorum/operations.ts';
-import { overLeftovers } from '../../../../core/replica/outcomes/lost-rows.ts';
 import { editsOfUpdate, reservationOf, rowExists } from '../../../../core/schema/row-changes.ts';
 import { existsIn } from '../../../../core/schema/row-records.ts';
 import type { Writes } from '../../../types/hosts.ts';
@@ -41,6 +40,8 @@ import { checkKey } from '../../server/callers.ts';
 import { hasStock } from '../stocks.ts';
 import { VALUE } from '../values.ts';
 import { batchingHostAt } from '../store-host.ts';
+import { overLeftovers } from '../../../../../crdts/rows/leftovers.ts';
+import { unclaimedIn } from '../../../../core/replica/outcomes/lost-rows.ts';
 
 const EDIT = object({
   field: TEXT,
@@ -126,7 +127,7 @@ export function writeRow(places: ApiPlaces, request: RowWrite): void {
  */
 export function writeEdits(row: Place<Writes>, edits: readonly Edit[]): Writes {
   const host = batchingHostAt(row);
-  return edits.length > 0 ? host.write(edits) : host.batch(() => {}, [row.map().path]);
+  return edits.length > 0 ? host.write(edits) : host.batch(() => {}, { reliesOn: [row.map().path] });
 }
 
 /** Returns the batch that a store's collection writes, without the edits of stocks, or one `Refusal`. */
@@ -165,7 +166,7 @@ export function editsOf(places: ApiPlaces, host: Host<Writes>, request: RowWrite
   const isOtherMap = (): boolean => !REMAINS_SUFFIXES.some((each) => has(map + each)) && hasDataBesideStocks(host, map);
   if (reservation !== undefined || hasId || isOtherMap())
     return [new Refusal(map + ID_SUFFIX, rowExists(collection, id, reservation))];
-  return overLeftovers(host, map, inserted);
+  return overLeftovers(host, map, inserted, unclaimedIn(host, map));
 }
 
 /**

@@ -15,7 +15,14 @@ import type { Dot } from '../../../../../crdts/causality/dot.ts';
 import { isHidden } from '../../../../../crdts/records/hidden.ts';
 import type { Path } from '../../../../../crdts/encoding/path.ts';
 import type { Edit } from '../../../../../crdts/engine/engine.ts';
-import { type Entry, namesOf, ofKind, type SentRecord, TOMBSTONE } from '../../../../../crdts/records/record.ts';
+import {
+  type Entry,
+  namesOf,
+  ofKind,
+  type SentRecord,
+  TOMBSTONE,
+  except,
+} from '../../../../../crdts/records/record.ts';
 import { EDITED_SUFFIX } from '../../../../../crdts/rows/row-layout.ts';
 import { replaceChunks } from '../../../../../crdts/types/chunks.ts';
 import { removeChains, resetCounter } from '../../../../../crdts/types/counter.ts';
@@ -28,7 +35,7 @@ import { repeatedRemoval } from './late-removals.ts';
 import { isSameDot, type Notes, type Write } from './compensation-notes.ts';
 import type { Notices } from '../notifying/notices.ts';
 import { type Change, isCounter, type Refusal } from '../validation/rule.ts';
-import { except, type PreJoinState, type ValueCompensations } from './values.ts';
+import type { PreJoinState, ValueCompensations } from './values.ts';
 
 /** Restoring a value takes a note and an event, which cost as much as storing this many dots again. */
 const COMPENSATING_VALUE_DOTS = 64;

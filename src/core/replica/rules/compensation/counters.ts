@@ -24,7 +24,7 @@ import { Writer } from '../../../../../crdts/encoding/bytes.ts';
 import type { Dot } from '../../../../../crdts/causality/dot.ts';
 import type { Engine } from '../../../../../crdts/engine/engine.ts';
 import type { Path } from '../../../../../crdts/encoding/path.ts';
-import { type Entry, ofKind, TOMBSTONE } from '../../../../../crdts/records/record.ts';
+import { type Entry, ofKind, TOMBSTONE, except } from '../../../../../crdts/records/record.ts';
 import {
   type Chain,
   chainOf,
@@ -44,7 +44,7 @@ import {
 import type { Identity } from '../../../cluster/identity.ts';
 import { type CompensatingValue, isSameDot, type Notes, type ChainSegment, type Write } from './compensation-notes.ts';
 import type { Change } from '../validation/rule.ts';
-import { byDot, COMPENSATION_TIME, except } from './values.ts';
+import { byDot, COMPENSATION_TIME } from './values.ts';
 
 /** A refused reset of more chains is corrected by one compensating value of their sum. */
 const COMPENSATING_VALUES_MAX = 64;

@@ -20,7 +20,7 @@
 import { Clock, clockOf } from '../../../../../crdts/causality/clock.ts';
 import type { Actor } from '../../../../../crdts/causality/dot.ts';
 import { nameAt, type Path } from '../../../../../crdts/encoding/path.ts';
-import type { Entry } from '../../../../../crdts/records/record.ts';
+import { type Entry, except } from '../../../../../crdts/records/record.ts';
 import { withChainContext } from '../../../../../crdts/types/counter.ts';
 import type { Core } from '../../../sync/core.ts';
 import type { Link } from '../../../sync/link.ts';
@@ -29,7 +29,6 @@ import { encodeClock } from '../../../sync/clocks/wire-clock.ts';
 import { lacksCause } from '../validation/forwarded.ts';
 import type { Arrival, ValidationResult } from '../validation/result.ts';
 import { type Change, isCounter } from '../validation/rule.ts';
-import { except } from './values.ts';
 
 const NOTHING = new Clock();
 /** The keys, and the intervals of dots, that one link may have held back. Further batches are postponed. */

@@ -15,14 +15,20 @@
 import { isDotName } from '../../../../../crdts/records/deleted-names.ts';
 import { endOfName, type Path, SYSTEM } from '../../../../../crdts/encoding/path.ts';
 import { isCounterPath } from '../../../../../crdts/engine/large-counters.ts';
-import { type Entry, NO_BYTES, ofKind, type SentRecord, TOMBSTONE } from '../../../../../crdts/records/record.ts';
+import {
+  type Entry,
+  NO_BYTES,
+  ofKind,
+  type SentRecord,
+  TOMBSTONE,
+  except,
+} from '../../../../../crdts/records/record.ts';
 import type { Edit } from '../../../../../crdts/records/records.ts';
 import { EDITED_SUFFIX } from '../../../../../crdts/rows/row-layout.ts';
 import { restoredTime } from '../../../../../crdts/causality/timestamp.ts';
 import type { Core } from '../../../sync/core.ts';
 import { isSameDot } from './compensation-notes.ts';
 import type { Change } from '../validation/rule.ts';
-import { except } from './values.ts';
 
 /** Returns the edit that is due after this record of `leaf` was joined or refused, if there is one. */
 export function repeatedRemoval(core: Core, leaf: string, record: SentRecord): Edit | null {

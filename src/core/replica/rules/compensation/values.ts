@@ -25,7 +25,7 @@ import { dotNameOf, isDotName } from '../../../../../crdts/records/deleted-names
 import type { Dot } from '../../../../../crdts/causality/dot.ts';
 import type { Engine } from '../../../../../crdts/engine/engine.ts';
 import type { Path } from '../../../../../crdts/encoding/path.ts';
-import { type Entry, namesOf, NO_BYTES, ofKind, TOMBSTONE } from '../../../../../crdts/records/record.ts';
+import { type Entry, namesOf, NO_BYTES, ofKind, TOMBSTONE, except } from '../../../../../crdts/records/record.ts';
 import type { TimedValue } from '../../../../../crdts/records/records.ts';
 import { isEntered, rankOf, RESTORED } from '../../../../../crdts/causality/timestamp.ts';
 import { type CompensatingValue, isSameDot, type Notes, type Write } from './compensation-notes.ts';
@@ -317,9 +317,3 @@ const latestOf = (entries: readonly Entry[]): Entry[] =>
  */
 const mayHaveReplaced = (event: Entry, entry: Entry, { refused }: CompensatingValue): boolean =>
   event.time > entry.time && !(event.kind === TOMBSTONE && event.actor === refused?.actor && event.n <= refused.n);
-
-/** Returns the `entries` whose dots are not among `others`. */
-export function except(entries: readonly Entry[], others: readonly Dot[]): Entry[] {
-  const names = new Set(others.map(({ actor, n }) => actor + n));
-  return entries.filter(({ actor, n }) => !names.has(actor + n));
-}

@@ -16,7 +16,7 @@ import { Clock, type DotSet } from '../../../../../crdts/causality/clock.ts';
 import type { Actor, Dot } from '../../../../../crdts/causality/dot.ts';
 import { type Edit, isCorruptionError } from '../../../../../crdts/engine/engine.ts';
 import { nameAt, type Path } from '../../../../../crdts/encoding/path.ts';
-import { join } from '../../../../../crdts/records/record.ts';
+import { join, except } from '../../../../../crdts/records/record.ts';
 import type { Grant } from '../../../cluster/grants.ts';
 import type { Core } from '../../../sync/core.ts';
 import type { Link } from '../../../sync/link.ts';
@@ -37,7 +37,7 @@ import { awaitsIndex, READS_MAX } from './reader.ts';
 import type { Change, Refusal } from './rule.ts';
 import type { RuleRunner } from './rule-runner.ts';
 import type { Restores } from './restores.ts';
-import { COMPENSATION_TIME, except } from '../compensation/values.ts';
+import { COMPENSATION_TIME } from '../compensation/values.ts';
 import { restoresRow, undoStepsOf } from './undo-steps.ts';
 import type { Arrival, ValidationResult } from './result.ts';
 

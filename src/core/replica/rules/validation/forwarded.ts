@@ -17,12 +17,12 @@
  * of default and restored values.
  */
 import type { Actor } from '../../../../../crdts/causality/dot.ts';
-import { type Entry, ofKind, TOMBSTONE } from '../../../../../crdts/records/record.ts';
+import { type Entry, ofKind, TOMBSTONE, except } from '../../../../../crdts/records/record.ts';
 import { isEntered } from '../../../../../crdts/causality/timestamp.ts';
 import { chainBegin, readMark } from '../../../../../crdts/types/counter.ts';
 import { isUndoTombstone } from '../../../../../crdts/types/counter-undo.ts';
 import { type Change, isCounter } from './rule.ts';
-import { byDot, COMPENSATION_TIME, except } from '../compensation/values.ts';
+import { byDot, COMPENSATION_TIME } from '../compensation/values.ts';
 
 /** Each part reads its records again. Beyond this many forwarded batches, the oldest are one part. */
 const FORWARDED_MAX = 16;

@@ -21,13 +21,12 @@ import { fromByteString, toByteString } from '../../../../../crdts/encoding/byte
 import { documentsAt } from '../../../../../crdts/documents/chunk-path.ts';
 import type { Engine } from '../../../../../crdts/engine/engine.ts';
 import type { Path } from '../../../../../crdts/encoding/path.ts';
-import { type Entry, namesOf, ofKind } from '../../../../../crdts/records/record.ts';
+import { type Entry, namesOf, ofKind, except } from '../../../../../crdts/records/record.ts';
 import { EDITED_SUFFIX, ID_SUFFIX } from '../../../../../crdts/rows/row-layout.ts';
 import type { Key } from '../../../../../crdts/ordered/store.ts';
 import { unitOf } from './delete-notes.ts';
 import { type Digest, DIGEST_BYTES, type Digests } from './digests.ts';
 import { isCounter } from './rule.ts';
-import { except } from '../compensation/values.ts';
 
 /** A stored key prefix. Two bytes and the table's suffix follow it, so each table has 65,536 buckets of 32 bytes. */
 const BUCKETS: Key = 'h\0\0y';

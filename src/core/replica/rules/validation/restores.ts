@@ -28,7 +28,14 @@ import { isDotName } from '../../../../../crdts/records/deleted-names.ts';
 import type { Dot } from '../../../../../crdts/causality/dot.ts';
 import type { Engine } from '../../../../../crdts/engine/engine.ts';
 import { endOfPrefix, type Path, SYSTEM, typeOf } from '../../../../../crdts/encoding/path.ts';
-import { type Entry, namesOf, ofKind, type StoredRecord, TOMBSTONE } from '../../../../../crdts/records/record.ts';
+import {
+  type Entry,
+  namesOf,
+  ofKind,
+  type StoredRecord,
+  TOMBSTONE,
+  except,
+} from '../../../../../crdts/records/record.ts';
 import { EDITED_SUFFIX, ID_SUFFIX } from '../../../../../crdts/rows/row-layout.ts';
 import { isEntered } from '../../../../../crdts/causality/timestamp.ts';
 import { counterValue } from '../../../../../crdts/types/counter.ts';
@@ -41,7 +48,6 @@ import type { RecordSource, SpaceReader, PathEntries } from './reader.ts';
 import { incarnationOf, ReplacedValues } from './replaced-values.ts';
 import { type Change, isCounter, type Restore, type RestoreOf } from './rule.ts';
 import type { IsUncovered } from './undo-steps.ts';
-import { except } from '../compensation/values.ts';
 
 /** A unit with more records or values gets no note. A note then stays below the limit for a value. */
 const VALUES_MAX = 10_000;

@@ -28,12 +28,11 @@
  */
 import { rankOf, RESTORED } from '../../../../../crdts/causality/timestamp.ts';
 import type { Path } from '../../../../../crdts/encoding/path.ts';
-import { type Entry, ofKind } from '../../../../../crdts/records/record.ts';
+import { type Entry, ofKind, except } from '../../../../../crdts/records/record.ts';
 import { EDITED_SUFFIX, ID_SUFFIX } from '../../../../../crdts/rows/row-layout.ts';
 import { unitOf } from './delete-notes.ts';
 import { type Digests, unlessDamaged } from './digests.ts';
 import type { Change } from './rule.ts';
-import { except } from '../compensation/values.ts';
 
 export type Step = readonly Change[];
 

@@ -5,17 +5,22 @@
  * So `hearsay/accounts`, the documents and the files each read their part as they read any refusal.
  *
  * A *move* gives a row another parent, and a *return* writes the row again from its copy
- * (src/app/accounts/erased-rows.ts). local-state.ts explains the local state. The bytes of `storedCopy` are a stored
+ * (src/app/accounts/erased-rows.ts). src/api/access/local.ts explains the local state. The bytes of `storedCopy` are a stored
  * format, which tabs of other releases read.
  */
-import { Reader, Writer } from '../../../../crdts/encoding/bytes.ts';
-import { ID } from '../../../../crdts/rows/row-layout.ts';
-import { decodeValue } from '../../../../crdts/types/register.ts';
-import { readRecord, type RefusedRecord, writeRecord } from '../../../core/cluster/notices.ts';
-import { descriptionIn, type FileDescription } from '../../../core/protocol/files.ts';
-import { lacksRow } from '../../../core/replica/outcomes/stored-refusals.ts';
-import { type LocalItems, LocalState } from './local-state.ts';
-import type { Refusals, StoredRefusal } from './refusals.ts';
+import { Reader, Writer } from '../../../crdts/encoding/bytes.ts';
+import { ID } from '../../../crdts/rows/row-layout.ts';
+import { decodeValue } from '../../../crdts/types/register.ts';
+import {
+  readRecord,
+  type RefusedRecord,
+  writeRecord,
+  lacksRow,
+  type StoredRefusal,
+} from '../../core/cluster/notices.ts';
+import { descriptionIn, type FileDescription } from '../../core/protocol/files.ts';
+import type { LocalItems, LocalState } from '../../api/access/local.ts';
+import type { SharedSpace } from '../../api/access/space.ts';
 
 export type StoredCopy = LocalItems['moved'];
 
@@ -33,7 +38,7 @@ export interface CopiedFile {
   readonly description: FileDescription;
 }
 
-export const copiesIn = (refusals: Refusals): LocalState<'moved'> => new LocalState(refusals, 'moved');
+export const copiesIn = (shared: SharedSpace): LocalState<'moved'> => shared.localState('moved');
 
 export function storedCopy(key: string, { records, isComplete, atMs }: Copy, isReturned: boolean): StoredCopy {
   const writer = new Writer();
@@ -48,21 +53,20 @@ export function copyIn({ bytes, isComplete, atMs }: StoredCopy): Copy {
 }
 
 /** True if the device has written the row again from its copy. A refused insert of the row is then that return. */
-export const isReturned = (refusals: Refusals, key: string): boolean =>
-  copiesIn(refusals).get(key)?.isReturned === true;
+export const isReturned = (shared: SharedSpace, key: string): boolean => copiesIn(shared).get(key)?.isReturned === true;
 
 const erasedByList = new WeakMap<readonly StoredRefusal[], ReadonlyMap<string, Copy>>();
 
 /** Returns the copies of the rows that a listed write has found gone, or whose return is listed, by the key of the row. */
-export function erasedIn(refusals: Refusals): ReadonlyMap<string, Copy> {
-  const { list } = refusals;
+export function erasedIn(shared: SharedSpace): ReadonlyMap<string, Copy> {
+  const { list } = shared.refusals;
   const known = erasedByList.get(list);
   if (known !== undefined) return known;
   const copies = new Map<string, Copy>();
   const isErased = (refusal: StoredRefusal): boolean =>
-    lacksRow(refusal) || (refusal.fields[0] === ID && isReturned(refusals, refusal.key));
+    lacksRow(refusal) || (refusal.fields[0] === ID && isReturned(shared, refusal.key));
   for (const key of new Set(list.filter(isErased).map(({ key }) => key))) {
-    const stored = copiesIn(refusals).get(key);
+    const stored = copiesIn(shared).get(key);
     if (stored !== undefined) copies.set(key, copyIn(stored));
   }
   erasedByList.set(list, copies);
@@ -77,5 +81,4 @@ export const filesIn = ({ records }: Copy): CopiedFile[] =>
   });
 
 /** Returns the files of all copies, also of those whose move has no validation result yet. */
-export const copiedFilesIn = (refusals: Refusals): CopiedFile[] =>
-  copiesIn(refusals).all().map(copyIn).flatMap(filesIn);
+export const copiedFilesIn = (shared: SharedSpace): CopiedFile[] => copiesIn(shared).all().map(copyIn).flatMap(filesIn);

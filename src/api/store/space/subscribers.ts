@@ -1,0 +1,79 @@
+/**
+ * Tells the subscribers of a space of its changes (src/api/access/space.ts). There is one for each copy of hearsay that
+ * has live values in the space, so mostly one.
+ *
+ * Where the store is open, the engine announces each record that is about to change. A follower tab has no engine that
+ * writes, so its mirror announces each stored key.
+ */
+import { Reader } from '../../../../crdts/encoding/bytes.ts';
+import type { Path } from '../../../../crdts/encoding/path.ts';
+import type { Edit, Engine } from '../../../../crdts/engine/engine.ts';
+import {
+  isCounterKey,
+  isRecordKey,
+  isRemovalKey,
+  pathOfCounterKey,
+  pathOfRecordKey,
+} from '../../../../crdts/engine/key-layout.ts';
+import type { Write } from '../../../runtime/node/write.ts';
+import type { Subscriber } from '../../access/space.ts';
+import type { KeyHook, Observer, SpaceContext } from './context.ts';
+
+export class Subscribers implements Observer {
+  readonly #context: SpaceContext;
+  readonly #all: Subscriber[] = [];
+  /** Its storage is replaced when the store moves or a mirror is reloaded. */
+  #hooked: Engine | undefined;
+
+  constructor(context: SpaceContext) {
+    this.#context = context;
+  }
+
+  add(subscriber: Subscriber): void {
+    if (this.#all.push(subscriber) === 1) this.#hook(this.#context.observed?.engine);
+  }
+
+  aroundWrite(what: readonly Edit[] | Path | null, run: () => Write, at = this.#all.length - 1): Write {
+    return this.#all[at]!.aroundWrite(what, at === 0 ? run : () => this.aroundWrite(what, run, at - 1));
+  }
+
+  pathsChanged(paths: readonly Path[] | null): void {
+    const engine = this.#context.observed?.engine;
+    const isReplaced = this.#hooked?.store !== engine?.store;
+    if (isReplaced) this.#hook(engine);
+    for (const each of this.#all) each.pathsChanged(paths, isReplaced);
+  }
+
+  withdrawn(edits: readonly Edit[]): void {
+    for (const each of this.#all) each.withdrawn(edits);
+  }
+
+  moved(): void {
+    for (const each of this.#all) each.moved();
+  }
+
+  destroyed(): void {
+    this.#hook(undefined);
+    for (const each of this.#all) each.destroyed();
+  }
+
+  #hook(engine: Engine | undefined): void {
+    if (this.#hooked !== undefined) this.#hooked.changing = (this.#hooked.store as KeyHook).changing = undefined;
+    this.#hooked = engine;
+    if (engine === undefined) return;
+    engine.changing = this.#recordChanging;
+    (engine.store as KeyHook).changing = this.#keyChanging;
+  }
+
+  readonly #recordChanging = (path: Path, isPrefix?: boolean): void => {
+    for (const each of this.#all) each.changing(path, isPrefix);
+  };
+
+  readonly #keyChanging: KeyHook['changing'] = (key, value) => {
+    if (key === '') for (const each of this.#all) each.loading();
+    else if (isRecordKey(key)) this.#recordChanging(pathOfRecordKey(key));
+    else if (isCounterKey(key)) this.#recordChanging(pathOfCounterKey(key));
+    // A pending removal hides all records under its prefix. See src/core/replica/data/pending-removals.ts.
+    else if (isRemovalKey(key) && value !== undefined) this.#recordChanging(new Reader(value).byteStringBlob(), true);
+  };
+}

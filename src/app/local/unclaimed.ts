@@ -1,0 +1,10 @@
+/** Finds the leftovers of a deleted row that should not be removed yet, because their writer has yet to find them. */
+import type { Path } from '../../../crdts/encoding/path.ts';
+import { hasLeftovers } from '../../../crdts/rows/leftovers.ts';
+import type { ReplicaReader } from '../../api/access/replica.ts';
+import type { SpaceAccess } from '../../api/access/space.ts';
+
+export function unclaimedIn(host: SpaceAccess, map: Path): ReturnType<ReplicaReader['unclaimedEdits']> {
+  const { replica } = host.shared;
+  return replica !== undefined && hasLeftovers(host, map) ? replica.unclaimedEdits(map) : [];
+}
