@@ -30,7 +30,6 @@ import { parentsOf } from '../collections/relations/parents.ts';
 import type { Definition, Reference } from '../collections/schema/definition.ts';
 import { checkIdIsFree } from '../collections/writing/trash.ts';
 import type { Hub } from '../live/hub.ts';
-import { hostOf } from '../../../crdts/handles/host-owner.ts';
 import { isCascading, isPurged } from '../../core/schema/row-state.ts';
 import { noteWrittenBack } from '../live/written-back.ts';
 import { savedByCopy } from './saved-by-copy.ts';

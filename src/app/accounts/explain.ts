@@ -16,7 +16,6 @@ import { invalidRow } from '../collections/writing/edits.ts';
 import { type Hub, hubOf } from '../live/hub.ts';
 import { type Live, LiveValue } from '../live/live.ts';
 import { share } from '../live/sharing.ts';
-import { hostOf } from '../../../crdts/handles/host-owner.ts';
 import { isCascading, parentIdOf } from '../../core/schema/row-state.ts';
 import { declaredIn, type UnsavedRow } from './describe.ts';
 import { Erased } from './erased-rows.ts';

@@ -22,7 +22,6 @@ import { type Live, LiveValue } from '../live/live.ts';
 import { share } from '../live/sharing.ts';
 import type { Receipt, Write } from '../../runtime/node/write.ts';
 import type { AppStore } from '../../api/store/app-store.ts';
-import type { WritingHost } from '../../api/store/space/store-host.ts';
 import { editsOfUpdate, rowExists } from '../../core/schema/row-changes.ts';
 import { liveCount, liveSum } from './queries/aggregates.ts';
 import { liveProblems, onChange, type RowChange } from './reading/changes.ts';

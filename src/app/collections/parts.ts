@@ -1,7 +1,6 @@
 /** What all users of one collection in one store share. Using a collection also starts those that it is related to. */
 import type { FieldEdit } from '../../../crdts/rows/row-layout.ts';
 import type { Hub } from '../live/hub.ts';
-import { hostOf } from '../../../crdts/handles/host-owner.ts';
 import { isCascading, leadsToTrash, parentIdOf } from '../../core/schema/row-state.ts';
 import { WeakCache } from '../live/weak-cache.ts';
 import type { Definition } from './schema/definition.ts';

@@ -8,7 +8,7 @@
  *
  * A delete frees nothing until a member has validated it, because a refusal brings the file back. Contents that are *kept*
  * for an undo outlive their key by a day, within a size limit of their own. Those of a moved row share that limit, and stay as long
- * as its copy (src/api/store/space/moved-copies.ts).
+ * as its copy (src/app/local/moved-copies.ts).
  *
  * A file is *listed* while the store has its description under its key, and is *outdated* otherwise.
  * src/core/protocol/files.ts explains descriptions and contents, and blocks.ts explains blocks.

@@ -16,6 +16,8 @@ import type { Write } from '../../runtime/node/write.ts';
 import { simulatedContext } from './simulated-context.ts';
 import type { SimulatedNode } from './simulated-node.ts';
 import type { Writes } from './writes.ts';
+import type { SharedSpace } from '../../api/access/space.ts';
+import { SharedContext } from '../../api/store/space/shared-space.ts';
 
 /** A placeholder actor for drafting a batch. The real write uses the replica's own actor. */
 const NOBODY = '\0\0\0\0\0\0\0\0' as Actor;
@@ -58,12 +60,14 @@ class BatchingHost implements Host<void> {
 
   readonly positions: Positions;
   readonly context: SpaceContext;
+  readonly shared: SharedSpace;
 
   constructor(writes: Writes, node: SimulatedNode) {
     this.#host = writes.hostOf(node);
     this.#apply = writes.write.bind(writes, node);
     this.positions = this.#host.positions as Positions;
     this.context = simulatedContext(this, (node.core as Replica).indexSets);
+    this.shared = new SharedContext(this.context);
     this.#drafting = new Drafting({
       entries: (path) => this.#host.entries(path),
       scan: (start, end, reverse) => this.#host.scan(start, end, reverse),

@@ -3,7 +3,7 @@
  * A batch that throws is not rolled back. A store lasts only as long as the synchronous code that has made it.
  */
 import { actorFrom } from '../../../crdts/causality/dot.ts';
-import type { Engine } from '../../../crdts/engine/engine.ts';
+import { Engine } from '../../../crdts/engine/engine.ts';
 import { removalsUnder } from '../../../crdts/handles/host.ts';
 import type { Path } from '../../../crdts/encoding/path.ts';
 import type { Edit } from '../../../crdts/records/records.ts';
@@ -13,6 +13,7 @@ import type { Write } from '../../../src/runtime/node/write.ts';
 import type { AppStore } from '../../../src/api/store/app-store.ts';
 import { type LeafBookkeeping, SpaceContext } from '../../../src/api/store/space/context.ts';
 import { SharedContext } from '../../../src/api/store/space/shared-space.ts';
+import { MemoryStore } from '../../../crdts/ordered/memory.ts';
 
 /** Its entries never change their dots, so it need not know them. */
 const DONE = Object.assign(Promise.resolve(), { hasMade: () => false, currentDots: [] }) as unknown as Write;
@@ -23,13 +24,13 @@ class ManualReplica extends Replica {
 
   constructor(number: number) {
     super({ actor: actorFrom(new Uint8Array(8).fill(number)), nowMs: () => 1_000 });
-    const { host, engine } = this;
+    const { host } = this;
     const apply = host.write.bind(host);
     const write = (edits: readonly Edit[]): Write => this.#context.aroundWrite(edits, () => (apply(edits), DONE));
     const removeUnder = (prefix: Path): Write => write(removalsUnder(host, prefix));
     Object.assign(host, { shared: new SharedContext(this.#context), write, removeUnder });
     this.#context.space = this;
-    this.#context.observed = { engine, indexSets: new IndexSets(engine) };
+    this.#replaceRecords();
     queueMicrotask(() => this.#context.showEmpty());
   }
 
@@ -48,7 +49,15 @@ class ManualReplica extends Replica {
 
   pull(other: Replica): void {
     this.merge(other.changesSince(this.clock));
+    this.#replaceRecords();
     for (const listener of this.#caughtUp) listener();
+  }
+
+  /** Tells live values that anything may have changed. They read through the host, so the engine stays empty. */
+  #replaceRecords(): void {
+    const engine = new Engine(new MemoryStore());
+    this.#context.observed = { engine, indexSets: new IndexSets(engine) };
+    this.#context.observer?.pathsChanged(null);
   }
 }
 

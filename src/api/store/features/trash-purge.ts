@@ -35,7 +35,6 @@ import { hasCode, HearsayError } from '../../../../crdts/errors/error.ts';
 import { removalsUnder } from '../../../../crdts/handles/host.ts';
 import { nameAt, type Path } from '../../../../crdts/encoding/path.ts';
 import { type Entry, namesOf, ofKind, without } from '../../../../crdts/records/record.ts';
-import { keyPrefix, typed } from '../../../../crdts/encoding/path.ts';
 import { except } from '../../../../crdts/records/record.ts';
 import type { Edit } from '../../../../crdts/records/records.ts';
 import { closureOf, closuresIn, isClosure } from '../../../../crdts/rows/closed-mark.ts';

@@ -21,7 +21,6 @@ import type { HearsayError } from '../../../../crdts/errors/error.ts';
 import type { Path } from '../../../../crdts/encoding/path.ts';
 import { TRASHED } from '../../../../crdts/rows/row-layout.ts';
 import { endOfKeys } from '../../../../crdts/ordered/stored-map.ts';
-import type { Observed } from '../../../api/store/space/context.ts';
 import type { Group } from '../../../core/schema/row-checks.ts';
 import { isCascading } from '../../../core/schema/row-state.ts';
 import type { Column } from '../schema/column.ts';

@@ -27,11 +27,7 @@ import { endOfPrefix, keyPrefix, nameAt, parsePath, type Path } from '../../../.
 import { type Entry, NO_BYTES, ofKind } from '../../../../crdts/records/record.ts';
 import { ID_SUFFIX, PURGED_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
 import { encodeValue, removeRecord } from '../../../../crdts/types/register.ts';
-import type { Observed } from '../../../api/store/space/context.ts';
-import { unsentIn } from '../../../api/store/space/withheld-items.ts';
-import { NODES, recordOf } from '../../../core/cluster/node-record.ts';
 import { idOf } from '../../../core/cluster/notices.ts';
-import { hostOf } from '../../../../crdts/handles/host-owner.ts';
 import { isMissing, isPurged } from '../../../core/schema/row-state.ts';
 import { ORPHAN_DOCUMENT_REASON } from '../../../core/cluster/notices.ts';
 import { isAbsent, isOverdue } from './orphan-files.ts';

@@ -35,7 +35,6 @@ import { ID_SUFFIX, PURGED_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
 import { isEntered } from '../../../../crdts/causality/timestamp.ts';
 import { rivals } from '../../../../crdts/types/register.ts';
 import { dotOfId, idOf } from '../../../core/cluster/notices.ts';
-import { hostOf } from '../../../../crdts/handles/host-owner.ts';
 import { mapAt } from '../../../core/schema/row-records.ts';
 import {
   cascadingParentsOf,

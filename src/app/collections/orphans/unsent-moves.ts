@@ -24,7 +24,6 @@ import { ID_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
 import { isEntered } from '../../../../crdts/causality/timestamp.ts';
 import { isProvisional } from '../../../api/store/space/provisional.ts';
 import type { Write } from '../../../runtime/node/write.ts';
-import { hostOf } from '../../../../crdts/handles/host-owner.ts';
 import { isCascading, parentIdOf, suffixOfReference } from '../../../core/schema/row-state.ts';
 import type { Reference } from '../schema/definition.ts';
 import { parentsOf } from '../relations/parents.ts';

@@ -11,7 +11,6 @@ import { coversKey } from '../../../core/cluster/prefixes.ts';
 import { endOfName, nameAt, type Path, SYSTEM, TYPE_BYTES } from '../../../../crdts/encoding/path.ts';
 import { PURGED_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
 import type { Hub } from '../../live/hub.ts';
-import { hostOf } from '../../../../crdts/handles/host-owner.ts';
 import type { RecordSource } from '../../../core/schema/row-records.ts';
 import { WeakCache } from '../../live/weak-cache.ts';
 import type { Definition, Reference } from '../schema/definition.ts';

@@ -16,8 +16,6 @@ import { type Entry, ofKind } from '../../../../crdts/records/record.ts';
 import { EDITED_SUFFIX, ID_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
 import { writeTombstone } from '../../../../crdts/types/register.ts';
 import { isProvisional } from '../../../api/store/space/provisional.ts';
-import type { WritingHost } from '../../../api/store/space/store-host.ts';
-import { unsentIn } from '../../../api/store/space/withheld-items.ts';
 import { eraseCascade, eraseMap, type Eraser, hasDependents } from '../../../core/schema/row-changes.ts';
 import { isBelow, isCascading } from '../../../core/schema/row-state.ts';
 import { BATCH_OPERATIONS_MAX } from '../../../runtime/node/limits.ts';

@@ -1,6 +1,5 @@
 /** The trash of a store's collection. src/core/schema/row-changes.ts has the edits, and says how a trash works. */
 import { hasCode } from '../../../../crdts/errors/error.ts';
-import type { WritingHost } from '../../../api/store/space/store-host.ts';
 import { purgeGroupsOf } from '../../../api/text/purge-groups.ts';
 import {
   editsOfRestore,

@@ -6,8 +6,7 @@ import { WAIT_MS } from '../../../../src/app/live/cause-wait.ts';
 import { Source, sourceOf } from '../../../../src/app/live/source.ts';
 import { openLmdb } from '../../../../src/platform/storage/lmdb/lmdb.ts';
 import { FaultStorage } from '../../../support/storage/fault-storage.ts';
-import { buildRelease, hasRelease } from '../../../support/releases/released.ts';
-import { afterEachTidy, later, openStore, QUICK, temporaryDir, until } from '../../../support/stores.ts';
+import { afterEachTidy, openStore, QUICK, temporaryDir, until } from '../../../support/stores.ts';
 import { stepsOf, viewOf } from '../../../support/features/live-view.ts';
 import { startValve, type Valve, writeWithGap } from '../../../support/network/valve.ts';
 import { FIRST_CONTACT_MS, FIRST_DATA_MS } from '../../../../src/app/live/first-sync.ts';
@@ -22,28 +21,24 @@ const openMember = (): Promise<Store> => openStore({ storage: 'memory', listen: 
 async function pair(
   options: OpenOptions = { storage: 'memory' },
   timing: OpenOptions = {},
-  openLeaf: (options: OpenOptions) => Promise<Store> = openStore,
 ): Promise<{ member: Store; leaf: Store; valve: Valve }> {
   const member = await openStore({ storage: 'memory', listen: { port: 0 }, ...timing });
   await member.batch(() => {
     for (const key of ['a', 'b', 'gone']) member.register(key).set('old');
   });
   const valve = await startValve(member);
-  const leaf = await openLeaf({ role: 'leaf', join: [valve.url], ...timing, ...options });
+  const leaf = await openStore({ role: 'leaf', join: [valve.url], ...timing, ...options });
   await leaf.synced();
   await until(() => sourceOf(leaf).isSettled && !sourceOf(leaf).isLoading);
   return { member, leaf, valve };
 }
 
 /** The leaf's store gets a batch, but not the message that says that it is whole. */
-async function heldBack(
-  options?: OpenOptions,
-  openLeaf?: (options: OpenOptions) => Promise<Store>,
-): ReturnType<typeof pair> {
+async function heldBack(options?: OpenOptions): ReturnType<typeof pair> {
   // The member must not prune the batch's tombstone before sending it. The link must outlast skipped time, or the leaf
   // would reconnect past the valve.
   const timing = { pace: { ...QUICK, sweepMs: 600_000, silenceMs: 600_000 }, detector: { heartbeatS: 60 } };
-  const { member, leaf, valve } = await pair(options, timing, openLeaf);
+  const { member, leaf, valve } = await pair(options, timing);
   skipper();
   valve.shutAtComplete();
   await writeWithGap(member, () => {
