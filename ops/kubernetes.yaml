@@ -64,6 +64,12 @@ spec:
               valueFrom: { secretKeyRef: { name: hearsay, key: key } }
           ports: [{ name: hearsay, containerPort: 7717 }]
           # Unlike httpGet, these work with and without --tls-cert.
+          # The first start after an upgrade may migrate the store, and would begin again after each restart.
+          startupProbe:
+            exec: { command: [hearsay, health] }
+            timeoutSeconds: 5
+            periodSeconds: 5
+            failureThreshold: 720
           livenessProbe:
             exec: { command: [hearsay, health] }
             timeoutSeconds: 5

@@ -69,6 +69,7 @@ export type ErrorCode =
   /**
    * The disk has no free space or inodes, or a quota or the store's limit is reached. Committed data is safe.
    * Remedy: Free what the message names. Reopen the store only if its state is `failed`. With `facts.isRetrying`, do not repeat the write.
+   * `facts.bytesNeeded` is the room that the migration of an older store needs.
    */
   | 'StorageFull'
   /** The store's files were deleted, or the user or the browser cleared its data. Remedy: Reopen it to start empty. */

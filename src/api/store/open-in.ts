@@ -98,9 +98,9 @@ export const NODE: Environment = {
   loadDial: async () => (await import('../../platform/transport/ws.ts')).dialWebSocket,
   serve: async (...values) => (await import('./serving.ts')).serve(...values),
   directories: {
-    open: async (dir, { durability }) => {
+    open: async (dir, { durability, logger }) => {
       await finishErasure(dir);
-      return openLmdb({ dir, durability, waitsForRoom: true });
+      return openLmdb({ dir, durability, logger, waitsForRoom: true });
     },
     spaces: diskSpaces,
     erase: eraseLmdb,

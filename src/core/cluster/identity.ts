@@ -66,7 +66,7 @@ export const COPY_NAME_KEY = 'mname';
 
 /**
  * In the store of a leaf that holds a named space: the space's name, or an empty value if that name was lost. A key
- * that starts with `P` raises the store's format, so older builds refuse the store.
+ * that starts with `P` raises the store's format, so a salvage notices if it is lost.
  */
 export const LEAF_SPACE_KEY = 'Pb';
 /** Present until a leaf's copy of a named space has first caught up with a member. */

@@ -23,7 +23,7 @@ import {
 } from '../../../crdts/records/record.ts';
 import { readChecksummed, withChecksum } from '../sync/checksummed.ts';
 
-/** In the key space of a replica's own state (sync/key-spaces.ts), followed by the path. Earlier releases ignore it. */
+/** In the key space of a replica's own state (sync/key-spaces.ts), followed by the path. */
 const LOST_DELETES: Key = 'h\0\0X';
 
 /** Their paths stay in memory. */

@@ -4,7 +4,7 @@
  *
  * A single list ensures that no kind is added unnoticed: `verify` reports keys of an unknown kind, the simulator's
  * disks refuse them, and each release keeps an example of every kind that later releases must read
- * (docs/lan/UPGRADING.md). A letter is never reused, because an older build would misread the new data.
+ * (docs/lan/UPGRADING.md). A letter is never reused, because an old store may still have keys with it.
  */
 export const KEY_SPACES: Readonly<Record<string, string>> = {
   r: 'records',

@@ -33,7 +33,7 @@ export interface Compacted {
 /**
  * Rewrites the store in `dir` without the free space that deletes and overwrites left. The new file replaces the old
  * one atomically, so a crash leaves one of them intact. Needs enough free disk space for the new file. The spaces of a
- * leaf follow, one at a time. A store of an earlier release gets the current format, which that release refuses.
+ * leaf follow, one at a time. A store of an earlier release gets the current format.
  *
  * Throws `StorageLocked` if a node has the store open. Also throws `StorageMissing`, `FormatForeign`, `FormatTooNew`,
  * `StorageTorn`, `StorageFull` or `PageDamaged`.

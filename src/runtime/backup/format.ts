@@ -9,7 +9,7 @@
  *     end      { records, dots, fingerprint }
  *     "end\n"
  *
- * A backup with spaces has version 2, so that older builds refuse it. More pieces follow the first `end`:
+ * A backup with spaces has version 2. More pieces follow the first `end`:
  *
  *     space    { name, clock, floors }, then its records and its end; or { name } if it is deleted    (repeated)
  *     last

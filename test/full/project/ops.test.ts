@@ -228,6 +228,7 @@ interface StatefulSet {
           readonly args: readonly string[];
           readonly ports: readonly { readonly name: string; readonly containerPort: number }[];
           readonly volumeMounts: readonly { readonly name: string; readonly mountPath: string }[];
+          readonly startupProbe: { readonly exec: { readonly command: readonly string[] } };
           readonly livenessProbe: { readonly exec: { readonly command: readonly string[] } };
           readonly readinessProbe: { readonly exec: { readonly command: readonly string[] } };
         }[];
@@ -254,6 +255,7 @@ describe('three nodes in Kubernetes', () => {
     for (let i = 0; i < replicas; i++)
       expect(container?.args).toContain(`http://${set.metadata.name}-${i}.${serviceName}:7717`);
     expect(template.spec.terminationGracePeriodSeconds).toBeGreaterThan(10);
+    expect(container?.startupProbe.exec).toEqual(container?.livenessProbe.exec);
     await checkProbes([container?.livenessProbe, container?.readinessProbe].map((probe) => probe?.exec.command ?? []));
   });
 

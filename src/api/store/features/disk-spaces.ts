@@ -15,7 +15,7 @@ export function diskSpaces(home: string, { config: { durability, logger }, stora
    * spaces behind. They are removed once the store belongs to another user.
    */
   const adopt = async (dir: string): Promise<string[]> => {
-    const stray = await openLmdb({ dir, durability });
+    const stray = await openLmdb({ dir, durability, logger });
     const [bytes, owner, user] = [stray.get(LEAF_SPACE_KEY), userOf(stray), userOf(storage)];
     const name = bytes && decodeUtf8(bytes);
     await stray.close();
@@ -27,7 +27,7 @@ export function diskSpaces(home: string, { config: { durability, logger }, stora
   return {
     open: async (name) => {
       const dir = spaceDirectory(home, name);
-      return { storage: await openLmdb({ dir, durability, waitsForRoom: true }), dir };
+      return { storage: await openLmdb({ dir, durability, logger, waitsForRoom: true }), dir };
     },
     erase: (name) => eraseSpaceDirectory(spaceDirectory(home, name)),
     sizeOf: async (name) => directoryBytes(spaceDirectory(home, name)),

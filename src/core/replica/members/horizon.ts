@@ -33,7 +33,7 @@ import { StableClock } from './stable-clock.ts';
 
 /**
  * The stored key of `#floorMs` and the rows (src/core/sync/key-spaces.ts). It and the layout in `save` must stay
- * readable. Backups leave it out, and earlier releases ignore it.
+ * readable. Backups leave it out.
  */
 const HORIZON: Key = 'h\0\0Hv';
 

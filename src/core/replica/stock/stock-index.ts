@@ -17,7 +17,7 @@ import { type Reader, Writer } from '../../../../crdts/encoding/bytes.ts';
 import { endOfKeys } from '../../../../crdts/ordered/stored-map.ts';
 import { readChecksummed, withChecksum } from '../../sync/checksummed.ts';
 
-/** These keys are in the range for a replica's own state (../../sync/key-spaces.ts). Earlier releases ignore them. */
+/** These keys are in the range for a replica's own state (../../sync/key-spaces.ts). */
 export const LISTED_STOCKS: Key = 'h\0\0Ki';
 const RESERVED: Key = 'h\0\0Kr';
 const FENCED: Key = 'h\0\0Kf';

@@ -26,7 +26,7 @@ import { SKEW_MAX_MS } from '../checks/wall-clock.ts';
 import type { Writing } from '../writing.ts';
 import { PurgeClocks } from './purge-clocks.ts';
 
-/** In the key space of a replica's own state (sync/key-spaces.ts). Earlier releases ignore these keys. */
+/** In the key space of a replica's own state (sync/key-spaces.ts). */
 const TRASH_NOTES: Key = 'h\0\0T';
 
 export interface TrashNote {

@@ -22,7 +22,7 @@ import type { RollingLog } from './rolling-log.ts';
 import type { Segment } from './segment.ts';
 import type { WritePauses } from './write-pauses.ts';
 
-/** A smaller store loads quickly without blocks, so it stays readable for earlier releases. */
+/** A smaller store loads quickly without blocks, and its reads need not decompress them. */
 const STORE_BYTES_MIN = 2 ** 20;
 /** A pass starts after this many bytes of changes, plus a share of the segments' size. More makes a reload slower. */
 const BACKLOG = { bytes: 256 * 1024, share: 1 / 32 } as const;

@@ -24,7 +24,6 @@ import { copyOf, Reader, refuseUnless, Writer } from '../../../../crdts/encoding
 import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { KEY_BYTES_MAX, type Key, type OrderedStore } from '../../../../crdts/ordered/store.ts';
 import type { LoadedStore } from './loaded-store.ts';
-import { isCounterKey } from '../../../../crdts/engine/key-layout.ts';
 
 export interface Frame {
   readonly number: number;
@@ -33,10 +32,9 @@ export interface Frame {
   readonly from: number;
 }
 
-const VERSION = 1;
-/** The version of frames once the store has split a large counter (crdts/engine/large-counters.ts). Older code refuses them. */
-const SPLIT_VERSION = 2;
-/** The version of frames once the store may have blocks. It may also have split counters. */
+/** Frames of version 1 have the same bytes. They were written before a store had split a large counter. */
+const VERSION = 2;
+/** The version of frames once the store may have blocks. */
 const BLOCKS_VERSION = 3;
 
 /** Smaller logs are not compacted, because they load quickly anyway. */
@@ -100,7 +98,7 @@ export class RollingLog {
   #pass: { readonly since: number; readonly next: Key } | null = null;
   /** The oldest frame needed, according to the last frame loaded. */
   #needed = 0;
-  #version = VERSION;
+  #usesBlocks = false;
 
   /** Whether a frame must be written even if no entry has changed. */
   get needsFrame(): boolean {
@@ -122,12 +120,12 @@ export class RollingLog {
   }
 
   get usesBlocks(): boolean {
-    return this.#version === BLOCKS_VERSION;
+    return this.#usesBlocks;
   }
 
-  /** Leaves compaction to block-pass.ts from now on. Older code refuses the next frame. */
+  /** Leaves compaction to block-pass.ts from now on. */
   useBlocks(): void {
-    this.#version = BLOCKS_VERSION;
+    this.#usesBlocks = true;
     this.#pass = null;
   }
 
@@ -146,7 +144,6 @@ export class RollingLog {
     const entries = new Writer();
     for (const [key, before] of changes) {
       const value = store.get(key);
-      if (isCounterKey(key)) this.#version = Math.max(this.#version, SPLIT_VERSION);
       const growth = sizeOf(key, value) - sizeOf(key, before);
       this.#storeBytes += growth;
       if (growth < 0) this.#changedBytes -= growth;
@@ -156,7 +153,7 @@ export class RollingLog {
       this.#pass = { since: number, next: '' };
     if (this.#pass !== null) this.#goOn(this.#pass, entries, store);
     const head = new Writer();
-    head.varint(this.#version);
+    head.varint(this.#usesBlocks ? BLOCKS_VERSION : VERSION);
     head.varint(this.#from);
     head.varint(this.#pass?.since ?? 0);
     head.byteStringBlob(this.#pass?.next ?? (this.#needsBlocks ? NEEDS_BLOCKS : ''));
@@ -223,10 +220,11 @@ export class RollingLog {
     if (this.#sizes.length === 0) this.#from = number;
     refuseUnless(number === this.next, `frame ${this.next} of the log is missing`);
     const reader = new Reader(bytes);
-    this.#version = reader.varint();
-    if (this.#version > BLOCKS_VERSION)
+    const version = reader.varint();
+    if (version > BLOCKS_VERSION)
       throw new HearsayError('FormatTooNew', 'A newer version of this app has written the store. Reload the page.');
-    refuseUnless(this.#version >= VERSION, 'the version of the log');
+    refuseUnless(version > 0, 'the version of the log');
+    this.#usesBlocks = version === BLOCKS_VERSION;
     this.#needed = reader.varint();
     const [since, next] = [reader.varint(), reader.byteStringBlob()];
     this.#pass = since === 0 ? null : { since, next };

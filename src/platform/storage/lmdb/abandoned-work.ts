@@ -1,5 +1,5 @@
 /**
- * Removes the copy that a killed compaction has left. It can be as large as the store, and it keeps data
+ * Removes the copy that a killed compaction or migration has left. It can be as large as the store, and it keeps data
  * that is deleted later. A copy is removed only under the lock that its maker held, so never while it is being made.
  *
  * A copy that cannot be removed does not stop a store from opening.

@@ -1,16 +1,21 @@
 /**
- * Operations on the data file of a store that is not open for writing. Compaction and restore use them.
+ * Operations on the data file of a store that is not open for writing. Compaction, migration and restore use them.
  */
 import { join } from 'node:path';
+import { isSameBytes } from '../../../../crdts/encoding/bytes.ts';
+import type { OrderedStore } from '../../../../crdts/ordered/store.ts';
+import { Turns } from '../../system/turns.ts';
 import { syncFile } from '../fsync.ts';
-import { commitFailure } from '../storage-errors.ts';
+import { CorruptStorage } from '../integrity/corrupt-storage.ts';
+import { commitFailure, corruptPageError, storageFailed } from '../storage-errors.ts';
 import { LogFilesOfDirectory } from '../wal/log-files.ts';
 import type { Entry } from '../wal/overlay.ts';
+import { snapshotOf } from '../wal/read-only-view.ts';
 import { checkpointPositionOf, recover } from '../wal/recovery.ts';
-import { DATA_FILE } from './directory.ts';
+import { DATA_FILE, prepareDirectory } from './directory.ts';
 import { markFinished } from './format.ts';
 import type { LmdbTree } from './lmdb-tree.ts';
-import { type DirectoryLock, lockDirectory } from './lock.ts';
+import type { DirectoryLock } from './lock.ts';
 import { lmdbOptions, openRecords, openTree } from './open-tree.ts';
 import { loadLmdb, thisMachine } from './platform.ts';
 
@@ -39,37 +44,67 @@ export const KEYS_END = '\u0100';
 /** The size of a commit in a copy. */
 export const COPIED_BYTES_AT_ONCE = 2 ** 20;
 
+/** How long a pass over a store may hold up the other work of the process. */
+export const TURN_MS = 20;
+
 /**
- * Copies the stored entries to an unfinished store in the directory `to`, byte for byte, so that even a corrupt pack is
- * kept. Returns false, and copies nothing, if the file has an older layout. Throws the same errors as `openLmdb`.
+ * Calls `read` with the entries of the data file and its WAL, as they are stored. Throws the same errors as `openLmdb`.
  */
-export async function copyIfPacked(dir: string, to: string, signal?: AbortSignal): Promise<boolean> {
-  const lmdb = await loadLmdb(thisMachine);
-  const from = (await openTree(lmdb, { dir, readOnly: true }, thisMachine)) as LmdbTree;
-  let lock: DirectoryLock | undefined;
-  let copy: LmdbTree | undefined;
+export async function readStored<T>(
+  dir: string,
+  read: (stored: OrderedStore, isPacked: boolean) => Promise<T>,
+): Promise<T> {
+  const tree = await openTree(await loadLmdb(thisMachine), { dir, readOnly: true }, thisMachine);
   try {
-    if (!from.isPacked) return false;
-    lock = await lockDirectory(to);
-    copy = (await openTree(lmdb, { dir: to, isUnfinished: true }, thisMachine, lock)) as LmdbTree;
-    for (const entries of inCommits(from.snapshot().range('', KEYS_END))) {
-      signal?.throwIfAborted();
-      await copy.append(entries);
-    }
-    return true;
+    if (tree instanceof CorruptStorage) throw corruptPageError(dir);
+    return await read(snapshotOf(dir, tree, new LogFilesOfDirectory(dir)), tree.isPacked);
   } finally {
-    try {
-      await copy?.close();
-    } finally {
-      await Promise.all([lock?.release(), from.close()]);
-    }
+    await tree.close();
   }
 }
 
-function* inCommits(entries: Iterable<Entry>): Generator<Entry[], void> {
+/** Creates a finished and closed store in the empty directory `dir`. The entries are packed already, and in key order. */
+export async function buildLmdb(dir: string, commits: Iterable<readonly Entry[]>, signal?: AbortSignal): Promise<void> {
+  const lmdb = await loadLmdb(thisMachine);
+  const lock = await prepareDirectory(dir, process.platform);
+  let tree: LmdbTree | undefined;
+  try {
+    tree = (await openTree(lmdb, { dir, isUnfinished: true }, thisMachine, lock)) as LmdbTree;
+    for (const entries of commits) {
+      signal?.throwIfAborted();
+      await tree.append(entries);
+    }
+  } finally {
+    try {
+      await tree?.close();
+    } finally {
+      await lock.release();
+    }
+  }
+  await finishLmdb(dir);
+}
+
+/** ⚑ only-original: reads a copy back before it replaces the original. Throws `StorageFailed` if they differ. */
+export async function refuseOtherCopy(workDir: string, original: OrderedStore, copy: OrderedStore): Promise<void> {
+  const differs = (): Error =>
+    storageFailed(workDir, new Error('the copy differs from the original, which was left unchanged'));
+  const turns = new Turns(() => TURN_MS);
+  const copied = copy.range('', KEYS_END)[Symbol.iterator]();
+  for (const entries of inCommits(original)) {
+    for (const [key, value] of entries) {
+      const next = copied.next();
+      if (next.done === true || next.value[0] !== key || !isSameBytes(next.value[1], value)) throw differs();
+    }
+    if (turns.isOver) await turns.next();
+  }
+  if (copied.next().done !== true) throw differs();
+}
+
+/** Yields all entries in key order, in groups of about `COPIED_BYTES_AT_ONCE`. */
+export function* inCommits(store: OrderedStore): Generator<Entry[], void> {
   let commit: Entry[] = [];
   let bytes = 0;
-  for (const entry of entries) {
+  for (const entry of store.range('', KEYS_END)) {
     commit.push(entry);
     bytes += entry[0].length + entry[1].length;
     if (bytes < COPIED_BYTES_AT_ONCE) continue;

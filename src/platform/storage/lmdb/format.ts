@@ -5,7 +5,7 @@
  * A database with other contents is not hearsay's and is left unchanged, except for `lock.mdb`, which every LMDB reader
  * writes.
  *
- * ⚑ old-builds: a store in an older format can be opened, and the first write upgrades its `format`. The formats are:
+ * The formats are:
  *
  *     hearsay 1    no WAL; each dot-index entry is stored separately
  *     hearsay 2    the same, with a WAL that may hold data that LMDB lacks
@@ -16,12 +16,14 @@
  *     hearsay 7    all of that in the packed layout (../packed/packed-store.ts), without spaces
  *     hearsay 8    the same, once spaces are enabled, which a salvage must know
  *
- * A new store has the packed layout. An older one keeps its layout until it is compacted (compact.ts).
+ * All of them can be read, and only 7 and 8 are written. An older store is migrated when it is opened for writing
+ * (../migrations/packed-layout.ts).
  */
 import { closeSync, openSync, readSync } from 'node:fs';
 import { HearsayError } from '../../../../crdts/errors/error.ts';
+import { SPACES_KINDS } from '../../../core/sync/key-spaces.ts';
 import { FORMAT_KEY, headBytesOf, MAGIC, WORD_BYTES } from '../integrity/lmdb-file.ts';
-import { isPackedFormat } from '../packed/formats.ts';
+import { PLAIN_FORMAT, SPACES_FORMAT } from '../packed/formats.ts';
 import { extentOf, isKnown } from '../integrity/page-check.ts';
 import { DATA_FILE, statOf } from './directory.ts';
 import type { Records, Root } from './lmdb-tree.ts';
@@ -30,28 +32,7 @@ import type { Records, Root } from './lmdb-tree.ts';
 export const RECORDS = 'records';
 /** Raise it when older code could misread what newer code writes. */
 const FORMAT_VERSION = 8;
-export const SPACES_FORMATS = ['hearsay 5', 'hearsay 6', 'hearsay 8'] as const;
-
-/**
- * The formats of one layout. A store has the first until it needs a later one, so that older releases can open it. Each
- * later format has the prefixes of the keys that need it.
- */
-interface Formats {
-  readonly first: string;
-  readonly later: readonly { readonly prefixes: readonly string[]; readonly format: string }[];
-}
-
-/** The first letters of the keys of spaces. src/core/sync/key-spaces.ts lists the letters of all stored keys. */
-const SPACES_PREFIXES = ['S', 'D', 'P'];
-const UNPACKED: Formats = {
-  first: 'hearsay 3',
-  later: [
-    { prefixes: ['n'], format: 'hearsay 4' },
-    { prefixes: SPACES_PREFIXES, format: SPACES_FORMATS[0] },
-    { prefixes: ['Pv'], format: SPACES_FORMATS[1] },
-  ],
-};
-const PACKED: Formats = { first: 'hearsay 7', later: [{ prefixes: SPACES_PREFIXES, format: SPACES_FORMATS[2] }] };
+export const SPACES_FORMATS: readonly string[] = ['hearsay 5', 'hearsay 6', SPACES_FORMAT];
 
 /** Stored as the format while a store is being built. */
 const UNFINISHED = 'hearsay unfinished';
@@ -125,29 +106,18 @@ export function refuseFormat(dir: string, bytes: Buffer): string {
   throw new HearsayError('FormatTooNew', text, { dir, format: Number(version), formatMax: FORMAT_VERSION });
 }
 
-/** Writes the format of a new store. */
-export function initFormat(root: Root, isUnfinished: boolean): void {
-  writeFormat(root, isUnfinished ? UNFINISHED : PACKED.first);
+/** Writes the format of a new store, and returns it. */
+export function initFormat(root: Root, isUnfinished: boolean): string {
+  const format = isUnfinished ? UNFINISHED : PLAIN_FORMAT;
+  writeFormat(root, format);
+  return format;
 }
 
-/** Returns the formats that later writes must raise the store to. `format` is the result of `readFormat`. */
-export function upgradesFrom(
-  format: string | null,
-  isUnfinished: boolean,
-): { readonly newFormat: string | null; readonly laterFormats: Formats['later'] } {
-  const { first, later } = format === null || isPackedFormat(format) ? PACKED : UNPACKED;
-  const laterAt = later.findIndex((each) => each.format === format);
-  return {
-    newFormat: format === null || format === first || laterAt >= 0 ? null : first,
-    laterFormats: format === null && isUnfinished ? [] : later.slice(laterAt + 1),
-  };
-}
-
-/** Gives an unfinished store the oldest format that can hold its records. */
+/** Gives an unfinished store its format. */
 export function markFinished(root: Root, records: Records | undefined): void {
   const isUsed = (prefix: string): boolean =>
     [...(records?.getKeys({ start: prefix, limit: 1 }) ?? [])].some((key) => key.startsWith(prefix));
-  writeFormat(root, PACKED.later.findLast(({ prefixes }) => prefixes.some(isUsed))?.format ?? PACKED.first);
+  writeFormat(root, SPACES_KINDS.some(isUsed) ? SPACES_FORMAT : PLAIN_FORMAT);
 }
 
 function writeFormat(root: Root, format: string): void {

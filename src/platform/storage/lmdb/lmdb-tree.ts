@@ -15,10 +15,12 @@ import { statSync } from 'node:fs';
 import type { Database, PutOptions, RootDatabase, Transaction } from 'lmdb';
 import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { KEY_BYTES_MAX, type Key, type RangeOptions } from '../../../../crdts/ordered/store.ts';
+import { SPACES_KINDS } from '../../../core/sync/key-spaces.ts';
 import { CorruptStorage } from '../integrity/corrupt-storage.ts';
 import { decodePosition, encodePosition, type CheckpointPosition } from '../wal/log-frames.ts';
 import { KeptFile } from './kept-file.ts';
 import { FORMAT_KEY, LOG_KEY } from '../integrity/lmdb-file.ts';
+import { SPACES_FORMAT } from '../packed/formats.ts';
 import { type Entry, TOMBSTONE } from '../wal/overlay.ts';
 import { type NodeBuffer, writeKey } from '../wal/packed-entries.ts';
 import { type Keys, PageLookahead } from '../integrity/checked-reads.ts';
@@ -55,10 +57,8 @@ export interface LmdbSettings {
   readonly needsFullSync: boolean;
   /** See `Tree.isPacked`. */
   readonly isPacked: boolean;
-  /** The format to store with the first write, or null if the stored format is current. */
-  readonly newFormat: string | null;
-  /** The formats above the stored one, in ascending order. Each is stored before the first key with one of its letters. */
-  readonly laterFormats: readonly { readonly prefixes: readonly string[]; readonly format: string }[];
+  /** True if the store has `PLAIN_FORMAT`. The transaction with its first key of spaces then stores `SPACES_FORMAT`. */
+  readonly isPlain: boolean;
   /** Set if the file has not been checked for corruption yet. It checks pages on demand until the full check ends. */
   readonly ahead?: PageLookahead | undefined;
 }
@@ -92,8 +92,7 @@ export class LmdbTree implements Tree {
   #isClosed = false;
   readonly #snapshots = new Set<LmdbSnapshot>();
   #writeCount = 0;
-  #laterFormats: LmdbSettings['laterFormats'];
-  #newFormat: string | null;
+  #isPlain: boolean;
   /** Checks each page before LMDB reads it. Set until the file has been checked, and during `withPageChecks`. */
   #ahead: PageLookahead | undefined;
   /** True until the file has been checked. Writes wait for the check. */
@@ -116,8 +115,7 @@ export class LmdbTree implements Tree {
     this.isPacked = settings.isPacked;
     this.#ahead = settings.ahead;
     this.#isUnchecked = settings.ahead !== undefined;
-    this.#newFormat = settings.newFormat;
-    this.#laterFormats = settings.laterFormats;
+    this.#isPlain = settings.isPlain;
     this.#checked = this.#isUnchecked ? this.#checkFile() : Promise.resolve();
     // If the check fails, the next write reports the error.
     this.#checked.catch(() => {});
@@ -201,24 +199,13 @@ export class LmdbTree implements Tree {
 
   // ---------------------------------------------------------------- writing
 
-  raisesFormat(key: Key): boolean {
-    let isRaised = false;
-    for (const later of this.#laterFormats) {
-      if (!later.prefixes.some((prefix) => key.startsWith(prefix))) continue;
-      this.#newFormat = later.format;
-      this.#laterFormats = this.#laterFormats.slice(this.#laterFormats.indexOf(later) + 1);
-      isRaised = true;
-    }
-    return isRaised;
-  }
-
   /**
    * lmdb starts writing while it is still receiving entries. It keeps references to the values and reads them later.
    */
   write(entries: Iterable<Entry>, position?: CheckpointPosition | null): Promise<void> {
     if (this.#corrupt !== undefined) return Promise.reject(corruptPageError(this.#settings.dir));
     if (this.#isUnchecked) return this.#writeAfterCheck(entries, position);
-    const format = this.#newFormat;
+    let addsSpaces = false;
     let bytes = 0;
     const written = this.#records.batch(() => {
       // Only the batch's promise is meaningful, not those of the writes inside it.
@@ -226,15 +213,16 @@ export class LmdbTree implements Tree {
         bytes += key.length + value.length;
         if (value === TOMBSTONE) void this.#records.remove(key);
         else void this.#records.put(key, value);
+        addsSpaces ||= this.#isPlain && value !== TOMBSTONE && SPACES_KINDS.includes(key.charAt(0));
       }
       if (position !== undefined) this.#putCheckpointPosition(position);
-      if (format !== null) void this.#root.put(FORMAT_KEY, Buffer.from(format, 'latin1'));
+      if (addsSpaces) void this.#root.put(FORMAT_KEY, Buffer.from(SPACES_FORMAT, 'latin1'));
     });
     const durable: Promise<unknown> = this.#settings.needsFullSync ? written.then(() => this.#kept.sync()) : written;
     return durable.then(
       () => {
         // Only now, because a write that finds the disk full is repeated.
-        if (this.#newFormat === format) this.#newFormat = null;
+        if (addsSpaces) this.#isPlain = false;
         this.#written(position !== undefined);
       },
       (error: unknown) => this.#rejected(error, bytes),

@@ -11,7 +11,7 @@
  * the root through a file opened with O_DSYNC. The lmdb-js default, `overlappingSync`, is off, because it makes a
  * transaction visible before flushing it, adds its own recovery, and makes close() hang after a failed flush.
  *
- * The steps are in directory.ts, open-tree.ts and format.ts.
+ * The steps are in directory.ts, open-tree.ts and format.ts. ../migrations has those for the stores of earlier releases.
  *
  * Limitations:
  *   - Corruption that occurs while the store is open is detected only when the consistency guard has read everything
@@ -45,10 +45,12 @@ export interface LmdbOptions extends TreeOptions {
   readonly durability?: Durability;
   /** If true, commits wait on a full disk instead of failing. The caller must follow `Storage.room`. Default false. */
   readonly waitsForRoom?: boolean;
+  /** Is told of a migration, which can take minutes. */
+  readonly logger?: { info(fields: Readonly<Record<string, unknown>>, message: string): void };
 }
 
 /**
- * Opens the store in `options.dir`, creating it if necessary. Throws `StorageUnavailable` (no lmdb binary for this
+ * Opens the store in `options.dir`, creating or migrating it if necessary. Throws `StorageUnavailable` (no lmdb binary for this
  * platform), `DirectoryNotWritable`, `StorageLocked` (there is another writer), `StorageFull`, `StorageMissing` and
  * `FileUnreadable` (read-only mode), `FormatForeign`, `FormatTooNew`, `StorageTorn`, `PageDamaged` or `StorageFailed`.
  * After an error, no resources are held and a rejected file is unchanged.
@@ -84,7 +86,7 @@ async function openLogged(
 ): Promise<Storage> {
   const { dir, durability = 'strict' } = options;
   const isNew = !existsSync(join(dir, DATA_FILE));
-  const tree = (await openTree(lmdb, options, platform, lock)) as LmdbTree;
+  const tree = await openMigrated(lmdb, options, platform, lock);
   const files = new LogFilesOfDirectory(dir);
   let left: LeftLog | undefined;
   try {
@@ -111,4 +113,22 @@ async function openLogged(
       await lock.release();
     },
   });
+}
+
+/** ⚑ old-builds: a store of an older format is migrated before its first write. */
+async function openMigrated(
+  lmdb: Lmdb,
+  options: LmdbOptions,
+  platform: LmdbPlatform,
+  lock: DirectoryLock,
+): Promise<LmdbTree> {
+  const { dir, logger } = options;
+  const tree = (await openTree(lmdb, options, platform, lock)) as LmdbTree;
+  if (tree.isPacked) return tree;
+  await tree.close();
+  logger?.info({ dir }, 'migrating the store to the current format');
+  const { migrateLayout } = await import('../migrations/packed-layout.ts');
+  const sizes = await migrateLayout(dir);
+  logger?.info({ dir, ...sizes }, 'migrated the store');
+  return (await openTree(lmdb, options, platform, lock)) as LmdbTree;
 }

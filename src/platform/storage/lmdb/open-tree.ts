@@ -14,19 +14,19 @@ import { wasShutDownCleanly } from '../integrity/clean-shutdown.ts';
 import { CorruptStorage } from '../integrity/corrupt-storage.ts';
 import { FORMAT_KEY } from '../integrity/lmdb-file.ts';
 import { isSound, isSoundWhileWritten } from '../integrity/soundness.ts';
-import { isPackedFormat } from '../packed/formats.ts';
+import { checkRelaxedMarker, endRelaxed } from '../migrations/relaxed-marker.ts';
+import { isPackedFormat, PLAIN_FORMAT } from '../packed/formats.ts';
 import { isFull } from '../disk-space.ts';
 import { corruptPageError, isDenied, lmdbFailure, notReadable, readerUnseen, storageFull } from '../storage-errors.ts';
 import { LOG_NAMES, LogFilesOfDirectory } from '../wal/log-files.ts';
 import { DATA_FILE, LOCK_FILE, statOf } from './directory.ts';
 import { openEnvironment } from './environment.ts';
-import { foreign, initFormat, readFormat, RECORDS, refuseFormat, refuseOtherFile, upgradesFrom } from './format.ts';
+import { foreign, initFormat, readFormat, RECORDS, refuseFormat, refuseOtherFile } from './format.ts';
 import { keyEncoder, LmdbTree, type Records, type Root } from './lmdb-tree.ts';
 import { type DirectoryLock, isLocked } from './lock.ts';
 import { closeToOthers, giveToOwner, makeOwned, OWNER_ONLY } from './owner.ts';
 import type { Lmdb, LmdbPlatform } from './platform.ts';
 import { canRegister, READERS_MAX } from './reader-table.ts';
-import { checkRelaxedMarker, endRelaxed } from './relaxed-marker.ts';
 
 export interface TreeOptions {
   /** The data directory. It is created if missing, and should contain nothing else. */
@@ -79,12 +79,13 @@ export async function openTree(
     await makeOwned(dir, LOCK_FILE);
     const rootOptions = lmdbOptions(options, platform);
     root = isUnseen ? lmdb.open(rootOptions) : openEnvironment(lmdb, rootOptions);
-    const format = readFormat(dir, root);
+    let format = readFormat(dir, root);
+    const isPacked = format === null || isPackedFormat(format);
     if (lock !== undefined) {
       await closeToOthers(dir, [DATA_FILE, ...LOG_NAMES]);
       if (format === null) await giveToOwner(dir, [DATA_FILE]);
-      if (isUnsynced) await endRelaxed(dir, root);
-      if (format === null) initFormat(root, isUnfinished);
+      if (isUnsynced) await endRelaxed(dir, dataPath);
+      format ??= initFormat(root, isUnfinished);
     }
     const records = openRecords(root);
     // Otherwise each space that a device has ever opened keeps about 20 kB of memory.
@@ -98,8 +99,8 @@ export async function openTree(
       isUnseen,
       needsFullSync: platform.os === 'darwin',
       ahead,
-      isPacked: format === null || isPackedFormat(format),
-      ...upgradesFrom(format, isUnfinished),
+      isPacked,
+      isPlain: format === PLAIN_FORMAT,
     });
   } catch (cause) {
     ahead?.close();

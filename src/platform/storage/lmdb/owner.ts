@@ -21,16 +21,16 @@ export async function closeToOthers(dir: string, names: readonly string[]): Prom
   }
 }
 
-/** Returns the owner that files in `dir` should get, or null if they can stay with the current user. */
-function ownerOf(dir: string): Stats | null {
+/** Returns the owner of `path`, or null if new files can stay with the current user. */
+function ownerOf(path: string): Stats | null {
   if (process.getuid?.() !== 0) return null;
-  const found = statSync(dir);
+  const found = statSync(path);
   return found.uid === 0 ? null : found;
 }
 
-/** Gives the named files or directories to the owner of the directory, if they exist and belong to root. */
-export async function giveToOwner(dir: string, names: readonly string[]): Promise<void> {
-  const owner = ownerOf(dir);
+/** Gives the named files or directories to the owner of `model`, if they exist and belong to root. */
+export async function giveToOwner(dir: string, names: readonly string[], model = dir): Promise<void> {
+  const owner = ownerOf(model);
   for (const name of owner === null ? [] : names) {
     // Do not follow links: the directory's owner could point one at a file that they must not own.
     const file = await open(join(dir, name), constants.O_RDONLY | constants.O_NOFOLLOW).catch(() => null);

@@ -5,10 +5,10 @@ import type { RootDatabaseOptionsWithPath } from 'lmdb';
 import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { importInstalled } from '../../system/modules.ts';
 import { WORD_BYTES } from '../integrity/lmdb-file.ts';
+import { readBootId } from '../migrations/relaxed-marker.ts';
 import { MAPPED_BYTES_MAX } from '../storage-errors.ts';
 import type { LogPace } from '../wal/logged-storage.ts';
 import type { Root } from './lmdb-tree.ts';
-import { readBootId } from './relaxed-marker.ts';
 
 /** Machine-specific dependencies, which tests replace. */
 export interface LmdbPlatform {

@@ -12,7 +12,7 @@
  * awaiting their commits or by watching `pendingBytes`. The settings `fileBytesMax` and `fileEntriesMax` limit the
  * logged writes. Beyond those limits, commits wait for the running checkpoint, so a slow disk applies backpressure.
  *
- * The stages hold entries as the data file does. In the packed layout, callers reach them through a `PackedStore`.
+ * The stages hold entries as the data file does, in the packed layout. Callers reach them through a `PackedStore`.
  *
  * Invariant: an entry in a stage further left, including a deletion, hides older entries for the same key.
  *
@@ -146,7 +146,7 @@ interface Group {
 export class LoggedStorage implements Storage {
   readonly kind = 'lmdb';
   readonly isCopying = true;
-  readonly rowAccess: RowAccess | undefined;
+  readonly rowAccess: RowAccess;
   readonly room: DiskRoom | undefined;
   readonly stall: Stall | undefined;
   readonly #tree: Tree;
@@ -169,8 +169,6 @@ export class LoggedStorage implements Storage {
   /** Set while logged data is waiting for a checkpoint. */
   #timer: Timer | undefined;
   #isDue = false;
-  /** The next commit goes directly to LMDB, which stores the new format with it. */
-  #isFormatDue = false;
   #log: WriteLog | undefined;
   /** LMDB contains this frame and all earlier ones. */
   #has = 0;
@@ -185,10 +183,8 @@ export class LoggedStorage implements Storage {
   readonly damage = new Promise<HearsayError>((resolve) => (this.#reportCorruption = resolve));
   readonly refuseDamaged: () => void;
 
-  /** Undefined for a data file of an older format. */
-  readonly #packed: PackedStore | undefined;
   /** The entries as callers see them. */
-  readonly #seen: OrderedStore;
+  readonly #packed: PackedStore;
 
   /** Takes ownership of `tree` and `files`, which `takeOver` must have prepared. */
   constructor(tree: Tree, files: LogFiles, { left, ...settings }: LoggedSettings) {
@@ -210,9 +206,8 @@ export class LoggedStorage implements Storage {
       put: (key, value) => this.#put(key, value),
       delete: (key) => this.#put(key, TOMBSTONE),
     };
-    this.#packed = tree.isPacked ? new PackedStore(stages) : undefined;
-    this.#seen = this.#packed ?? stages;
-    this.rowAccess = this.#packed && this.#guarded(this.#packed.rowAccess);
+    this.#packed = new PackedStore(stages);
+    this.rowAccess = this.#guarded(this.#packed.rowAccess);
     if (left !== undefined) this.#goOnWith(left);
   }
 
@@ -235,7 +230,6 @@ export class LoggedStorage implements Storage {
   /** ⚑ log-first: appends to the same file, because both files may hold frames that are not checkpointed. */
   #goOnWith(left: LeftLog): void {
     this.#log = new WriteLog(this.#files, this.#settings.isRelaxed, left);
-    this.#isFormatDue = left.isFormatDue;
     this.#has = left.has;
     this.#leftLast = left.last;
     this.#logged = [left.entries];
@@ -244,14 +238,14 @@ export class LoggedStorage implements Storage {
 
   /** A key that is written twice before it is durable counts twice. */
   get pendingBytes(): number {
-    return (this.#packed?.heldBytes ?? 0) + this.#openBytes + (this.#queued?.bytes ?? 0) + (this.#writing?.bytes ?? 0);
+    return this.#packed.heldBytes + this.#openBytes + (this.#queued?.bytes ?? 0) + (this.#writing?.bytes ?? 0);
   }
 
   // ---------------------------------------------------------------- reading
 
   get(key: Key): Uint8Array | undefined {
     if (this.#closing !== undefined) throw this.#closed();
-    return this.#seen.get(key);
+    return this.#packed.get(key);
   }
 
   #get(key: Key): Uint8Array | undefined {
@@ -267,7 +261,7 @@ export class LoggedStorage implements Storage {
 
   range(start: Key, end: Key, options?: RangeOptions): Iterable<Entry> {
     if (this.#closing !== undefined) throw this.#closed();
-    return this.#seen.range(start, end, options);
+    return this.#packed.range(start, end, options);
   }
 
   #range(start: Key, end: Key, options?: RangeOptions): Iterable<Entry> {
@@ -284,8 +278,7 @@ export class LoggedStorage implements Storage {
     if (this.#closing !== undefined) throw this.#closed();
     const snapshot = this.#tree.snapshot();
     const layers = [...this.#moving, ...this.#freeze()];
-    const stored = layers.length === 0 ? snapshot : new SnapshotWithLog(snapshot, layers);
-    return this.#tree.isPacked ? packedSnapshot(stored) : stored;
+    return packedSnapshot(layers.length === 0 ? snapshot : new SnapshotWithLog(snapshot, layers));
   }
 
   /** Returns the logged entries as immutable layers. */
@@ -307,16 +300,15 @@ export class LoggedStorage implements Storage {
   put(key: Key, value: Uint8Array): void {
     this.#refuse();
     checkKey(key);
-    this.#seen.put(key, value);
+    this.#packed.put(key, value);
   }
 
   delete(key: Key): void {
     this.#refuse();
-    if (key.length > 0 && key.length <= KEY_BYTES_MAX) this.#seen.delete(key);
+    if (key.length > 0 && key.length <= KEY_BYTES_MAX) this.#packed.delete(key);
   }
 
   #put(key: Key, value: Uint8Array): void {
-    if (value !== TOMBSTONE && this.#tree.raisesFormat?.(key) === true) this.#isFormatDue = true;
     this.#open.put(key, value);
     this.#openBytes += key.length + value.length;
   }
@@ -325,7 +317,7 @@ export class LoggedStorage implements Storage {
     const refusal = this.#refusal();
     if (refusal !== undefined) return Promise.reject(refusal);
     try {
-      this.#packed?.closeBatch();
+      this.#packed.closeBatch();
     } catch (error) {
       this.#failed(error);
     }
@@ -361,7 +353,7 @@ export class LoggedStorage implements Storage {
   #writeNext(): void {
     const group = this.#queued;
     if (group === undefined || this.#writing !== undefined) return;
-    const isLarge = this.#isFormatDue || this.#isLarge(group);
+    const isLarge = this.#isLarge(group);
     // Everything logged earlier must reach LMDB first.
     if (isLarge && !this.#isInTree) return void this.#turn();
     if (!isLarge && !this.#hasRoomFor(group) && !this.#turn()) return;
@@ -398,10 +390,7 @@ export class LoggedStorage implements Storage {
   #write(group: Group): Promise<void> | undefined {
     const { entries } = group;
     this.#refuseFull(group);
-    if (this.#isFormatDue || this.#isLarge(group)) {
-      this.#isFormatDue = false;
-      return this.#writeDirectly(entries);
-    }
+    if (this.#isLarge(group)) return this.#writeDirectly(entries);
     if (this.#log !== undefined) return this.#log.append(entries.pack());
     const isFew = this.#commitCount++ < this.#pace.directCommits && entries.size <= DIRECT_ENTRIES_MAX;
     return isFew ? this.#writeDirectly(entries) : this.#begin(entries);
@@ -536,7 +525,7 @@ export class LoggedStorage implements Storage {
     this.room?.end();
     this.#log?.invalidateInFlight();
     const groups = [this.#writing, this.#queued];
-    this.#packed?.forget();
+    this.#packed.forget();
     this.#open = new Pending();
     this.#openBytes = 0;
     this.#queued = undefined;

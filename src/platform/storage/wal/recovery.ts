@@ -27,8 +27,6 @@ export interface LeftLog extends LogEnd {
   /** LMDB contains the frames up to this one. `entries` holds the later ones. */
   readonly has: number;
   readonly entries: Pending;
-  /** True if the disk was too full to store this build's format version. No frame may be written before it is. */
-  readonly isFormatDue: boolean;
 }
 
 /** Returns the checkpoint position, or null if no WAL is needed. */
@@ -58,10 +56,8 @@ export async function takeOver(dir: string, tree: Tree, files: LogFiles): Promis
   await files.open();
   for (const turn of [0, 1] as const) await files.cut(turn, ends[turn]?.end ?? 0);
   await syncBoth(files);
-  // ⚑ old-builds: LMDB must carry this build's format version before this build writes a frame.
-  const isFormatDue = !(await fits(tree.write([], position)));
   const turn = ends[0]?.number === last ? 0 : 1;
-  return { series: position.series, has: position.has, entries, last, turn, at: ends[turn]?.end ?? 0, isFormatDue };
+  return { series: position.series, has: position.has, entries, last, turn, at: ends[turn]?.end ?? 0 };
 }
 
 /** Resolves with false if a write to LMDB finds the disk full. The store must open all the same, to serve reads. */

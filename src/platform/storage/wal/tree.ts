@@ -12,7 +12,10 @@ import type { CheckpointPosition } from './log-frames.ts';
 import type { Entry } from './overlay.ts';
 
 export interface Tree extends Pick<OrderedStore, 'get' | 'range'> {
-  /** True if the entries have the layout of ../packed/packed-store.ts. The tree itself stores them as it gets them. */
+  /**
+   * True if the entries have the layout of ../packed/packed-store.ts, as in every store that is open for writing. The
+   * tree itself stores them as it gets them.
+   */
   readonly isPacked: boolean;
   /**
    * Writes the entries atomically, after all earlier writes, and resolves once they are on disk. A `TOMBSTONE` value
@@ -21,11 +24,6 @@ export interface Tree extends Pick<OrderedStore, 'get' | 'range'> {
    * settles.
    */
   write(entries: Iterable<Entry>, position?: CheckpointPosition | null): Promise<void>;
-  /**
-   * Announces a key that is about to be written. Returns true if it needs a newer format than the stored one. The next
-   * `write` stores that format, and the key must not be logged before then.
-   */
-  raisesFormat?(key: string): boolean;
   /** Throws `StorageFull` if this many more bytes do not fit. */
   refuseFull(bytes: number): void;
   /** Returns an immutable view of what is on disk. */

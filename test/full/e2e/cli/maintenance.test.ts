@@ -1,5 +1,4 @@
 /** The maintenance commands, and commands that read a data directory instead of asking a node. */
-import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import {
   existsSync,
@@ -17,7 +16,6 @@ import { expect, test } from 'vitest';
 import { open, openReadOnly } from '../../../../src/index.ts';
 import { openLmdb } from '../../../../src/platform/storage/lmdb/lmdb.ts';
 import { run, Running, startNode } from '../../../support/processes/cli-process.ts';
-import { formatOf, putFormat } from '../../../support/storage/format.ts';
 import { findingsInDir } from '../../../support/storage/findings.ts';
 import { PAGE_BYTES, withKnownPages } from '../../../support/storage/pages.ts';
 import { afterEachTidy, codeOf, later, openStore, temporaryDir, until } from '../../../support/stores.ts';
@@ -285,49 +283,6 @@ test(
     expect((await run(['restore', file, '--dir', to])).code).toBe(0);
     await using store = await openReadOnly({ dir: to });
     expect([...store.keys()]).toHaveLength(12_000);
-  },
-  LONG_MS,
-);
-
-test(
-  'a migration that is killed leaves one whole store, and the next one finishes it',
-  async () => {
-    const dir = join(temporaryDir(), 'data');
-    await (await openLmdb({ dir })).close();
-    await putFormat(dir, 'hearsay 3');
-    const store = await open({ dir, durability: 'relaxed' });
-    for (let i = 0; i < 4_000; i++) for (const field of 'abc') void store.map(`row ${i}`).set(field, i);
-    await store.close();
-    const older = readFileSync(join(dir, 'data.mdb'));
-    const contents = async (): Promise<string> => {
-      const storage = await openLmdb({ dir, readOnly: true });
-      const hash = createHash('sha256');
-      for (const [key, value] of storage.range('', '\u0100')) hash.update(key).update(value);
-      await storage.close();
-      return hash.digest('hex');
-    };
-    const before = await contents();
-    const copy = join(dir, 'compacting', 'data.mdb');
-    // Killed once the copy exists, once it has data, and once it has replaced the original.
-    const moments = [
-      () => existsSync(copy),
-      () => (statSync(copy, { throwIfNoEntry: false })?.size ?? 0) > 100_000,
-      () => statSync(join(dir, 'data.mdb')).size !== older.length,
-    ];
-    for (const isReached of moments) {
-      writeFileSync(join(dir, 'data.mdb'), older);
-      const compacting = new Running(['compact', '--dir', dir]);
-      let isOver = false;
-      void compacting.end.then(() => (isOver = true));
-      await until(() => isOver || isReached());
-      compacting.child.kill('SIGKILL');
-      await compacting.end;
-      expect(await contents()).toBe(before);
-      expect((await run(['compact', '--dir', dir])).code).toBe(0);
-      expect([await formatOf(dir), await contents()]).toEqual(['hearsay 7', before]);
-    }
-    expect(statSync(join(dir, 'data.mdb')).size).toBeLessThan(older.length / 2);
-    expect(await findingsInDir(dir)).toEqual([]);
   },
   LONG_MS,
 );

@@ -77,8 +77,8 @@ test('a store gets blocks only once it is large and may convert, and its log is 
   let isAllowed = true;
   const storage = await openIndexedDb({ name, mayConvert: async () => isAllowed });
   for (const [keyCount, allowed, version] of [
-    [100, true, 1],
-    [300, false, 1],
+    [100, true, 2],
+    [300, false, 2],
     [100, true, 3],
   ] as const) {
     isAllowed = allowed;
@@ -227,7 +227,7 @@ test('a changed mark delays the conversion only until its commit', async () => {
   await fill(storage, 1);
   storage.marks.set('tab', 1);
   await storage.compact();
-  expect(await versionOf(name)).toBe(1);
+  expect(await versionOf(name)).toBe(2);
   await storage.commit();
   await storage.compact();
   expect(await versionOf(name)).toBe(3);
@@ -252,7 +252,7 @@ test('a conversion does not start without room for the blocks', async () => {
   vi.spyOn(Database.prototype, 'freeBytes').mockResolvedValue(600_000);
   await fill(storage, 1);
   await storage.compact();
-  expect(await versionOf(name)).toBe(1);
+  expect(await versionOf(name)).toBe(2);
   await storage.close();
 });
 

@@ -420,18 +420,6 @@ describe('a directory with a log', () => {
     await storage.close();
   });
 
-  test('[old-builds] has the format of this build from the first write on', async () => {
-    const dir = temporaryDir();
-    cpSync('test/fixtures/v0.1.0/store', dir, { recursive: true });
-    expect(await formatOf(dir)).toBe('hearsay 1');
-    const storage = await openLmdb({ dir });
-    expect(await formatOf(dir)).toBe('hearsay 1');
-    storage.put('r\0\0later', Uint8Array.of(1));
-    await storage.commit();
-    expect(await formatOf(dir)).toBe('hearsay 3');
-    await storage.close();
-  });
-
   test('[old-builds] of format 2, left by an earlier build that was killed, opens with all its data', async () => {
     const dir = await left();
     await putFormat(dir, 'hearsay 2');
@@ -439,7 +427,7 @@ describe('a directory with a log', () => {
     const storage = await openLmdb({ dir });
     expect(listed(storage)).toEqual(all);
     await storage.close();
-    expect(await formatOf(dir)).toBe('hearsay 3');
+    expect(await formatOf(dir)).toBe('hearsay 7');
     expect(await look(dir)).toEqual(all);
   });
 });

@@ -10,8 +10,7 @@ import { readFile, rm } from 'node:fs/promises';
 import { uptime } from 'node:os';
 import { join } from 'node:path';
 import { HearsayError } from '../../../../crdts/errors/error.ts';
-import { storageFailed } from '../storage-errors.ts';
-import type { Root } from './lmdb-tree.ts';
+import { syncFile } from '../fsync.ts';
 
 const RELAXED_FILE = 'relaxed';
 
@@ -31,11 +30,8 @@ export async function checkRelaxedMarker(dir: string, bootId: () => Promise<stri
 }
 
 /** Syncs first, so that the marker file is removed only once the data is safe. */
-export async function endRelaxed(dir: string, database: Root): Promise<void> {
-  await new Promise<void>((resolve, reject) => {
-    const { env } = database as unknown as { env: { sync(callback: (error?: Error) => void): void } };
-    env.sync((error) => (error === undefined ? resolve() : reject(storageFailed(dir, error))));
-  });
+export async function endRelaxed(dir: string, dataPath: string): Promise<void> {
+  await syncFile(dataPath);
   await rm(join(dir, RELAXED_FILE), { force: true });
 }
 

@@ -1,4 +1,4 @@
-/** A store has the oldest format of its layout that can hold its keys. */
+/** The formats that are written: 7, 8 with spaces, and version 2 of a small browser store's frames. */
 import 'fake-indexeddb/auto';
 import { expect, test } from 'vitest';
 import { actorFrom } from '../../../../crdts/causality/dot.ts';
@@ -11,50 +11,30 @@ import { openIndexedDb } from '../../../../src/platform/storage/indexeddb/indexe
 import { RollingLog } from '../../../../src/platform/storage/indexeddb/rolling-log.ts';
 import { finishLmdb } from '../../../../src/platform/storage/lmdb/data-file.ts';
 import { openLmdb } from '../../../../src/platform/storage/lmdb/lmdb.ts';
-import { formatOf, putFormat } from '../../../support/storage/format.ts';
+import { formatOf } from '../../../support/storage/format.ts';
 import { afterEachTidy, temporaryDir } from '../../../support/stores.ts';
 
 afterEachTidy();
 
 const [PLAIN, SPLIT] = ['r\0\0plain', 'n\0\0split'];
 
-/** Expects the format as soon as the commit of `key` has resolved. */
-async function commitLast(dir: string, key: string, format: string): Promise<void> {
-  const storage = await openLmdb({ dir });
-  // The first commits go to LMDB, and later ones to the write-ahead log.
-  for (const each of [...Array<string>(20).fill(PLAIN), key]) {
-    storage.put(each, Uint8Array.of(1));
-    await storage.commit();
-  }
-  expect(await formatOf(dir)).toBe(format);
-  await storage.close();
-}
-
-test('a new directory has format 7, and 8 from the commit that enables spaces', async () => {
+test.each([
+  ['goes directly to LMDB', 0],
+  ['goes through the log', 20],
+])('a directory has format 7, and 8 once its first key of spaces %s', async (_, commitCount) => {
   const dir = temporaryDir();
   for (const [key, format] of [
     [SPLIT, 'hearsay 7'],
     ['Pc', 'hearsay 8'],
-    ['Pv', 'hearsay 8'],
+    [PLAIN, 'hearsay 8'],
   ] as const) {
-    await commitLast(dir, key, format);
-  }
-});
-
-test('an older directory has format 4 from the commit that splits a counter, 5 with spaces, and 6 once copies change', async () => {
-  const dir = temporaryDir();
-  await (await openLmdb({ dir })).close();
-  await putFormat(dir, 'hearsay 3');
-  for (const [key, format] of [
-    [PLAIN, 'hearsay 3'],
-    [SPLIT, 'hearsay 4'],
-    [PLAIN, 'hearsay 4'],
-    ['Pc', 'hearsay 5'],
-    [SPLIT, 'hearsay 5'],
-    ['Pv', 'hearsay 6'],
-    ['Pc', 'hearsay 6'],
-  ] as const) {
-    await commitLast(dir, key, format);
+    const storage = await openLmdb({ dir });
+    for (const each of [...Array<string>(commitCount).fill(PLAIN), key]) {
+      storage.put(each, Uint8Array.of(1));
+      await storage.commit();
+    }
+    await storage.close();
+    expect(await formatOf(dir)).toBe(format);
   }
 });
 
@@ -73,17 +53,15 @@ test.each([
   expect(await formatOf(dir)).toBe(format);
 });
 
-test('the frames of a browser store have version 2 from the commit that splits a counter', () => {
-  const [store, copy, reader] = [new MemoryStore(), new MemoryStore(), new RollingLog()];
-  const log = new RollingLog();
-  const versions = [PLAIN, SPLIT, PLAIN].map((key) => {
-    store.put(key, Uint8Array.of(1));
-    const { number, bytes } = log.append(new Map([[key, undefined]]), store);
-    reader.load(number, bytes, copy);
-    return bytes[0];
-  });
-  expect(versions).toEqual([1, 2, 2]);
-  expect(copy.get(SPLIT)).toEqual(Uint8Array.of(1));
+test('a browser store goes on with frames of version 2 after one of version 1', () => {
+  const [store, copy, log] = [new MemoryStore(), new MemoryStore(), new RollingLog()];
+  store.put(PLAIN, Uint8Array.of(1));
+  const changes = new Map([[PLAIN, undefined]]);
+  const { number, bytes } = new RollingLog().append(changes, store);
+  log.load(number, bytes.with(0, 1), copy);
+  log.loaded();
+  expect(copy.get(PLAIN)).toEqual(Uint8Array.of(1));
+  expect(log.append(changes, copy).bytes[0]).toBe(2);
 });
 
 test('a follower tab sees each change to a split counter', async () => {
