@@ -165,8 +165,7 @@ export class Store extends SpaceApi {
   /**
    * Leaves only: closes all connections and opens none until `resumeSync`, as on a metered line. That holds for all tabs, spaces
    * and files, and after a restart. The store then works as when it is offline, and `status().peers.isPaused` is set.
-   * Resolves when the setting is durable. Throws `NotPermitted` on a member, `StorageClosed`, and `VersionMismatch` while a tab
-   * of 0.5.0 or earlier leads.
+   * Resolves when the setting is durable. Throws `NotPermitted` on a member, or `StorageClosed`.
    */
   pauseSync(): Promise<void> {
     return this.#backend.setPaused(true);

@@ -76,7 +76,7 @@ export interface Device {
   /**
    * Names the spaces that this device fetches in the background, also while they are closed or were never opened. It replaces the
    * earlier list, for all tabs and later runs. A space that leaves the list stays on the device. Resolves when the list is durable.
-   * Throws `InvalidSpace`, `TooManySpaces` beyond 256, `StorageClosed`, and `VersionMismatch` while a tab of 0.5.0 or earlier leads.
+   * Throws `InvalidSpace`, `TooManySpaces` beyond 256, or `StorageClosed`.
    */
   keepUpToDate(names: readonly string[]): Promise<void>;
   /**

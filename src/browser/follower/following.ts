@@ -35,7 +35,6 @@ import { requiredCount } from '../../core/quorum/levels.ts';
 import { Drafting } from '../../api/store/space/drafting.ts';
 import type { SpaceContext } from '../../api/store/space/context.ts';
 import type { ResolvedWriteOptions } from '../../api/types/hosts.ts';
-import { renamed, rangesOf, type UndoLineage } from '../../api/store/space/undo-lineage.ts';
 import { batchNumberOf, isProvisional, provisionalDot } from '../../api/store/space/provisional.ts';
 import { intentOf } from '../forwarded-writes/intent.ts';
 import { renaming, withKept } from '../leader/forward-kept.ts';
@@ -55,8 +54,6 @@ interface Pending extends OverlaidWrite {
   readonly write: Write;
   /** Gives the leader's answer to `write`. Called once, after the write has left `#pending`. */
   readonly onAnswer: (answer: Done) => void;
-  /** Called if the leader has stored the forwarded write's undo lineage. */
-  onLineageStored?: () => void;
 }
 
 export class Following implements TabWriter, Successor {
@@ -88,11 +85,6 @@ export class Following implements TabWriter, Successor {
   #pending = new Map<number, Pending>();
   /** The size of the paths and values in `#pending`. Above `PENDING_BYTES_MAX`, new writes throw `Overloaded`. */
   #pendingBytes = 0;
-  /**
-   * The number under which each `Write` was forwarded. An undo lineage names writes, and the leader knows only their
-   * numbers.
-   */
-  readonly #writeNumbers = new WeakMap<Write, number>();
   /** The number of this tab's latest write, as a follower or as the leader. */
   #lastNumber = 0;
   /** The pending forwarded writes that have not been sent yet. Those of one event loop turn travel in one message. */
@@ -310,22 +302,7 @@ export class Following implements TabWriter, Successor {
       settle(answer);
     };
     this.#pending.set(number, { write, forwarded, edits, formerDots, onAnswer });
-    this.#writeNumbers.set(write, number);
     return write;
-  }
-
-  /**
-   * Adds the lineage of an undo to the undo's forwarded write, which is still in the outbox. `stored` is called if the
-   * leader stores the lineage. Does nothing if the write is not pending here, as for a write that this tab makes as
-   * leader.
-   */
-  attachUndoLineage(lineage: UndoLineage<Write>, stored: () => void): void {
-    const pendingOf = (write: Write): Pending | undefined => this.#pending.get(this.#writeNumbers.get(write) ?? 0);
-    const pending = pendingOf(lineage.runs);
-    if (pending === undefined) return;
-    // A pending write may have no dots yet, so the lineage names it by its number.
-    pending.forwarded.note = renamed(lineage, (write) => pendingOf(write)?.forwarded.number ?? rangesOf(write));
-    pending.onLineageStored = stored;
   }
 
   /** Sends the writes of this event loop turn without waiting for the turn to end. */
@@ -422,7 +399,6 @@ export class Following implements TabWriter, Successor {
     if (pending === undefined) return;
     this.#pending.delete(answer.number);
     this.#overlay.discard();
-    if ('dots' in answer && answer.isNoted === true) pending.onLineageStored?.();
     pending.onAnswer(answer);
     this.#reportIfWithdrawn(pending, 'error' in answer);
     this.#wakeFlushWaitersIfIdle();

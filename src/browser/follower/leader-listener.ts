@@ -11,7 +11,7 @@ import type { ConnectionOptions } from '../tabs/connection-options.ts';
 import type { Electing } from '../tabs/election.ts';
 import type { Following } from './following.ts';
 import type { TabStatus } from '../status/tab-status.ts';
-import { errorOf, type FromLeader, isOutdated, isTaken } from '../tabs/tabs.ts';
+import { errorOf, type FromLeader, isTaken } from '../tabs/tabs.ts';
 import type { Elsewhere, StoreLocation } from '../tabs/store-location.ts';
 
 export interface ListenerParts {
@@ -36,10 +36,10 @@ export class LeaderListener {
     const { tab, location, election, following } = this.#parts;
     const isOwn = message.leader.startsWith(tab);
     if (message.type === 'free') {
-      if (message.isForOlder) return;
       // Ignore this tab's own resignation, and that of a tab that is not the current leader.
       if (isOwn || (location.leader !== '' && message.leader !== location.leader)) return;
-      if (message.failure === undefined || location.leader === '' || isOutdated(message.failure))
+      // After `FormatTooNew`, the newer tab that has upgraded the store's format may lead.
+      if (message.failure === undefined || location.leader === '' || message.failure.code === 'FormatTooNew')
         return election.free();
       return this.#parts.fail(errorOf(message.failure));
     }

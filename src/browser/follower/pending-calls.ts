@@ -6,7 +6,7 @@
  */
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import { check } from '../../platform/system/checks.ts';
-import { errorOf, type FromLeader, questionTypeOf, type ToLeader } from '../tabs/tabs.ts';
+import { errorOf, type FromLeader, type ToLeader } from '../tabs/tabs.ts';
 
 /** A call of a method in the leader that the leader has not answered. */
 interface PendingCall {
@@ -45,7 +45,7 @@ export class PendingCalls {
   }
 
   #sendCall(id: number, method: string, values: readonly unknown[]): void {
-    this.#send({ tab: this.#tab, type: questionTypeOf(method), question: { id, method, values } });
+    this.#send({ tab: this.#tab, type: method === 'give' ? 'ask' : 'question', question: { id, method, values } });
   }
 
   /** Settles the call that `message` answers, unless it has settled already. */

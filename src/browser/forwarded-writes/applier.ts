@@ -28,7 +28,7 @@ import type { Observed } from '../../api/store/space/context.ts';
 import { batchNumberOf, editIndexOf, isProvisional, provisionalDot } from '../../api/store/space/provisional.ts';
 import type { ResolvedWriteOptions } from '../../api/types/hosts.ts';
 import type { StoreHost } from '../../api/store/space/store-host.ts';
-import { renamed } from '../../api/store/space/undo-lineage.ts';
+import { adoptLineage, renamed } from '../../api/store/space/undo-lineage.ts';
 import { editOf, type Intent, withDependencies, withReplaced } from './intent.ts';
 import {
   type Addition,
@@ -55,8 +55,6 @@ import { SLICE_RECORDS } from '../../../crdts/handles/host.ts';
 const TABS_MAX = 32;
 /** Results per tab, of about 80 bytes each. */
 const RESULTS_MAX = 100_000;
-/** The same for a tab of an earlier release, which does not say which results it still needs. */
-const OLD_RELEASE_RESULTS_MAX = 1_000;
 
 /** Returns true if the forwarded write is not at fault, and may succeed later or in another leader. */
 const isTemporary = (code: string): boolean => /^(Storage|Overloaded)/.test(code);
@@ -79,8 +77,7 @@ interface Written {
 
 /** What has become of a forwarded write in `#apply`. The file's header explains the three types. */
 type Outcome =
-  /** `isNoted` is true if the forwarded write has an undo lineage, and the store has taken that lineage too. */
-  | ({ readonly type: 'written'; readonly isNoted: boolean } & Written)
+  | ({ readonly type: 'written' } & Written)
   /**
    * The result of a rejected forwarded write has an `error`. So has that of a repeated one, if it was rejected or the
    * mark has passed over it.
@@ -129,10 +126,10 @@ export class ForwardedWriteApplier {
     const { result } = outcome;
     if (result.error !== undefined) throw errorOf(result.error);
     if (outcome.type === 'written') {
-      const { writes, isNoted } = outcome;
+      const { writes } = outcome;
       const receipts = await Promise.all(writes);
       const acknowledged = receipts.at(-1)?.acknowledged ?? [];
-      return { number, dots: writes.flatMap(({ dots }) => dots), acknowledged, isNoted, earlier: earlierOf(writes) };
+      return { number, dots: writes.flatMap(({ dots }) => dots), acknowledged, earlier: earlierOf(writes) };
     }
     // The forwarded write is a repeat. If this leader applied it the first time too, that commit may not be durable
     // yet.
@@ -215,9 +212,8 @@ export class ForwardedWriteApplier {
       return { type: 'rejected', result };
     }
     this.#record(tab, forwarded, results, { ...written.result, earlier: earlierOf(written.writes) });
-    if (lineage === undefined) return { type: 'written', ...written, isNoted: false };
-    const isNoted = this.#storeUndoLineage(lineage, results);
-    return { type: 'written', ...written, isNoted };
+    if (lineage !== undefined) this.#adoptLineage(lineage, results);
+    return { type: 'written', ...written };
   }
 
   /**
@@ -226,7 +222,7 @@ export class ForwardedWriteApplier {
    */
   #record(
     tab: string,
-    { number, oldest }: ForwardedWrite,
+    { number, oldest = 0 }: ForwardedWrite,
     results: ForwardedWriteResults,
     result: ForwardedWriteResult,
   ): void {
@@ -234,26 +230,17 @@ export class ForwardedWriteApplier {
     results.put(result);
     this.#cancelled.save();
     this.mark(tab, number);
-    results.prune(oldest ?? 0, oldest === undefined ? OLD_RELEASE_RESULTS_MAX : RESULTS_MAX);
+    results.prune(oldest, RESULTS_MAX);
     if (this.#isSweepDue) this.#sweep();
   }
 
   /**
-   * Stores the lineage of an undo before the undo's write can be uploaded. The tab has named its unanswered writes by
-   * their numbers, and the stored lineage needs their dots. Returns false, and stores nothing, if the dots of one are
-   * unknown.
+   * A closed tab of 0.2.0 may have left an undo with a lineage, which names the tab's unanswered writes by their numbers.
+   * A write whose dots are unknown is left out.
    */
-  #storeUndoLineage(lineage: NonNullable<ForwardedWrite['note']>, results: ForwardedWriteResults): boolean {
-    let areDotsKnown = true;
-    const withDots = renamed(lineage, (write) => {
-      const ranges = typeof write === 'number' ? results.of(write)?.runs : write;
-      if (ranges === undefined) areDotsKnown = false;
-      return ranges ?? [];
-    });
-    if (!areDotsKnown) return false;
-    // Storing the lineage fails only if the store fails, and the undo's write then reports that.
-    this.#host.context.notes.noteUndos([withDots]).catch(() => {});
-    return true;
+  #adoptLineage(lineage: NonNullable<ForwardedWrite['note']>, results: ForwardedWriteResults): void {
+    const withDots = renamed(lineage, (write) => (typeof write === 'number' ? (results.of(write)?.runs ?? []) : write));
+    adoptLineage(this.#node, withDots);
   }
 
   // ---------------------------------------------------------------- writing to the store

@@ -22,7 +22,6 @@ import type { ConnectionOptions } from '../tabs/connection-options.ts';
 import type { Following } from '../follower/following.ts';
 import { watchMembers } from './file-returns.ts';
 import { Leading, type LedStore, memoryIn } from './leading.ts';
-import { mayHaveOlderTabs } from '../tabs/older-tabs.ts';
 import { OwnWrites } from './own-writes.ts';
 import { rescued } from '../storage/rescue.ts';
 import type * as Seal from '../sign-in/seal.ts';
@@ -111,10 +110,6 @@ export async function openTerm(parts: TermParts): Promise<Term> {
   const { config, tab, leader, options, signIn, following } = parts;
   const { name, parent, durability, interests } = config;
   const made: { own?: OwnWrites; leading?: Leading } = {};
-  // The conversion of the store locks out older tabs (older-tabs.ts). If the browser cannot tell whether there are any,
-  // it waits while any follower may exist. Hidden followers of an earlier leader stay silent, so a tab that has been a
-  // follower itself, and therefore has a `storeId`, must assume that there are some.
-  const mayHaveFollowers = (): boolean => parts.storeId !== undefined || made.leading?.hasFollowers === true;
   let lose = (_: HearsayError): void => {};
   const taken = new Promise<never>((_, reject) => (lose = reject));
   taken.catch(() => {});
@@ -138,8 +133,6 @@ export async function openTerm(parts: TermParts): Promise<Term> {
         if (parts.isOver() || parts.failure()) throw storeClosed();
         opening.send({ type: 'comes', leader, stall: failureStatusOf(undefined, error) });
       },
-      mayConvert: async () => !((await mayHaveOlderTabs(parent?.name ?? name)) ?? mayHaveFollowers()),
-      converted: () => void made.leading?.dismissOlderTabs(),
       written: (frames) => {
         made.own?.durable(frames.at(-1)?.number ?? 0);
         made.leading?.written(frames);

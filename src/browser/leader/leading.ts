@@ -2,11 +2,10 @@
  * The leader tab. It has the store open, reports its status and commits to the other tabs, and answers their requests.
  * Their writes are applied by forwarded-writes/applier.ts.
  *
- * Tabs of other releases send these requests. So the messages (tabs.ts), and the names and arguments of the methods in
- * `#answers` and `answersOf`, must not change. A *frame* is one commit, and *marks* are named numbers that are stored
- * with each frame (rolling-log.ts). Each tab has a progress mark (applier.ts).
+ * A *frame* is one commit, and *marks* are named numbers that are stored with each frame (rolling-log.ts). Each tab has a
+ * progress mark (applier.ts). tabs.ts says what a tab with another protocol may ask.
  */
-import type { HearsayError } from '../../../crdts/errors/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import { soon } from '../../platform/system/timers.ts';
 import type { IndexedDbStorage } from '../../platform/storage/indexeddb/indexeddb.ts';
 import type { StoreId } from '../../platform/storage/indexeddb/indexeddb-frames.ts';
@@ -17,7 +16,6 @@ import type { SpaceApi } from '../../api/store/space/space-api.ts';
 import type { SyncedOptions } from '../../api/store/space/calls.ts';
 import type { LeafMemory } from '../../api/store/space/readiness.ts';
 import type { StoreHost } from '../../api/store/space/store-host.ts';
-import type { UndoLineage } from '../../api/store/space/undo-lineage.ts';
 import type { StoreStatus } from '../../api/types/status.ts';
 import { ForwardedWriteApplier } from '../forwarded-writes/applier.ts';
 import type { OwnWrites } from './own-writes.ts';
@@ -26,6 +24,8 @@ import {
   type BroadcastPair,
   type Done,
   type FromLeader,
+  isForAnyProtocol,
+  isNewer,
   isOfRole,
   leaderChannel,
   type ForwardedWrite,
@@ -104,7 +104,6 @@ export class Leading {
   readonly #tabs = new Set<string>();
   #hasArrived = false;
   #isTaken = false;
-  #hasEnded = false;
   readonly #answers: { readonly [method: string]: (...values: never[]) => unknown };
   readonly #applier: ForwardedWriteApplier;
   #last: number;
@@ -233,8 +232,6 @@ export class Leading {
     const { tab, birth: storeId } = message;
     // A tab that was stalled during `destroy` must not change the next user's store.
     if (storeId && storeId !== this.storeId) return;
-    if (this.#parts.storage.isConverted && !message.readsBlocks && message.type !== 'bye')
-      return void this.dismissOlderTabs();
     // Subscribe to status only while there are followers, because it checks all links in every turn.
     if (tab !== this.#parts.tab || !this.#hasArrived) {
       if (this.#tabs.size === 0) this.#parts.store.on('status', this.#statusChanged);
@@ -250,26 +247,22 @@ export class Leading {
         return;
       case 'ask':
       case 'call':
-        return void this.#answer(tab, message.question);
+      case 'question':
+        return this.#asked(tab, message.question, message.version);
       case 'bye':
         this.#forget(tab);
         if (message.keepsMark !== true) this.#applier.forget(tab);
     }
   }
 
-  /**
-   * Makes the store fail in tabs that cannot read blocks (older-tabs.ts). They ignore a failed read of the database, and
-   * would show stale data without an error.
-   */
-  async dismissOlderTabs(): Promise<void> {
-    const { name } = this.#parts;
-    // A tab that fails removes the copy of its pending writes.
-    await this.tryRecover();
-    if (this.#hasEnded) return;
-    // They accept a failure only from the leader that they know, and take `FormatTooNew` for a resignation.
-    this.#announceLeader();
-    const message = `A newer version of this app has opened the store ${name}. Reload the page.`;
-    this.#send({ type: 'free', failure: { code: 'VersionMismatch', message, facts: { name } }, isForOlder: true });
+  #asked(tab: string, question: Question, version: TabVersion | undefined): void {
+    const { name, version: own } = this.#parts;
+    if (version?.protocol === own.protocol || isForAnyProtocol(question)) return void this.#answer(tab, question);
+    // A newer tab takes the lead, and then answers itself.
+    if (version !== undefined && isNewer(version, own)) return;
+    const text = `A newer version of this app has opened the store ${name} in another tab. Reload this page.`;
+    const error = serializeError(new HearsayError('VersionMismatch', text, { name }));
+    this.#send({ type: 'answer', tab, id: question.id, error });
   }
 
   #forget(tab: string): void {
@@ -388,7 +381,6 @@ export class Leading {
    * Idempotent.
    */
   end(failure?: HearsayError): void {
-    this.#hasEnded = true;
     clearInterval(this.#recovering);
     // The tabs send their pending writes to the next leader.
     this.#parts.storage.stall.giveUp();
@@ -400,9 +392,8 @@ export class Leading {
 
 type DistributiveOmit<Whole, Name extends PropertyKey> = Whole extends unknown ? Omit<Whole, Name> : never;
 
-/** Resolves with true. A leader of 0.5.0 or earlier answers undefined. */
-export const setPaused = (store: LedStore, isPaused: boolean): Promise<true> =>
-  (isPaused ? store.pauseSync() : store.resumeSync()).then(() => true);
+export const setPaused = (store: LedStore, isPaused: boolean): Promise<void> =>
+  isPaused ? store.pauseSync() : store.resumeSync();
 
 /** The methods that other tabs may call, by name. */
 function answersOf(
@@ -419,13 +410,10 @@ function answersOf(
     forget: (key: string, instead?: Uint8Array) => host.context?.notes.forget(key, instead),
     changeRefusals: (removed: readonly string[], added: readonly StoredRefusal[]) =>
       host.context?.notes.changeRefusals(removed, added),
-    noteUndos: (lineages: readonly UndoLineage[]) => host.context?.notes.noteUndos(lineages),
     fetchShares: host.stocks.fetch.bind(host.stocks),
     sharesUsed: host.stocks.done.bind(host.stocks),
     reserve: host.stocks.reserve.bind(host.stocks),
     release: host.stocks.release.bind(host.stocks),
-    // Only followers of earlier releases call `copies`.
-    copies: store.copies.bind(store),
     join: store.join.bind(store),
     setPaused: (isPaused: boolean) => setPaused(store, isPaused),
     remove: store.remove.bind(store),

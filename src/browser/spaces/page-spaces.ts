@@ -7,7 +7,7 @@
  * A tab asks the store's leader to load a space, and then follows it like a store. When the leader changes, the tab asks
  * the next one. Its reads and writes go on meanwhile.
  */
-import { HearsayError } from '../../../crdts/errors/error.ts';
+import type { HearsayError } from '../../../crdts/errors/error.ts';
 import { shareDial } from '../../api/store/device/shared-dial.ts';
 import { SpaceHandle } from '../../api/store/features/space-handle.ts';
 import type { Space } from '../../api/store/space/space-api.ts';
@@ -32,7 +32,7 @@ import type { SpaceWork, TabWork } from '../status/tab-work.ts';
 import { StallLimit } from '../storage/stall-limit.ts';
 import type { LeafDial } from '../../api/access/features.ts';
 
-/** The leader may be of another release, so the names, arguments and answers of these methods must not change. */
+/** Older tabs call `open` and `keep` too (tabs.ts), so the arguments and answers of those two must not change. */
 type Method = 'open' | 'keep' | 'list' | 'keepUpToDate' | 'drop' | 'saved';
 
 /** A space's `StorageClosed` must reach the caller. Thrown, it would mean that the store has moved to another tab. */
@@ -136,9 +136,6 @@ export class PageSpaces implements SpacesOfTab {
     },
     keepUpToDate: async (names) => {
       this.#checkOpen();
-      // The status of a leader that lacks this call has no `catchUp` either.
-      if (this.#parts.tabs.status().catchUp === undefined)
-        throw new HearsayError('VersionMismatch', 'A tab of an older release syncs this store. Close or reload it.');
       // An array that the app has wrapped in a proxy cannot be sent to another tab.
       await this.#parts.tabs.limit(this.#call('keepUpToDate', [Array.isArray(names) ? [...names] : names]));
     },

@@ -194,7 +194,7 @@ export class SpacesLeader {
 
   // ---------------------------------------------------------------- the tabs' calls
 
-  // Tabs of other releases call these methods by name (`Method` in page-spaces.ts), so they must not be renamed.
+  // Other tabs call these methods by name (`Method` in page-spaces.ts).
 
   /** Resolves when the space is loaded. It stays loaded until the tab calls `keep` without it, or is gone. */
   async open(tab: string, space: string): Promise<void> {

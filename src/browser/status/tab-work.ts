@@ -3,7 +3,7 @@
  * work (src/api/store/space/unwritten.ts), and writes on their way to the leader. A space with such work is *busy*.
  *
  * A tab reports when it gets unwritten work, when it is asked, and when what it has reported is durable. An ordinary write
- * causes no report, because the write itself reaches the leader as soon. Tabs of 0.2.0 take no part.
+ * causes no report, because the write itself reaches the leader as soon.
  *
  * A tab that exists but does not answer is *silent*. It may have begun to hang before it could report, so nothing is erased
  * without force, and it counts as busy. A hidden tab that was idle does not count as busy: phones suspend such tabs without
@@ -12,7 +12,6 @@
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { Unwritten } from '../../api/store/space/unwritten.ts';
 import { idle, soon, type Timer } from '../../platform/system/timers.ts';
-import { workChannelOf } from '../tabs/older-tabs.ts';
 import { type TabState, WorkLock } from './work-lock.ts';
 
 /** A tab that does not answer in this time has crashed or hangs. Its lock then tells which. */
@@ -47,8 +46,6 @@ interface Report {
   readonly answers?: string;
   /** The tab has set a written mark (written-mark.ts). */
   readonly hasMarked?: true;
-  /** Early builds of 0.3.0 omit it. See older-tabs.ts. */
-  readonly readsBlocks?: true;
 }
 
 export class TabWork {
@@ -79,7 +76,7 @@ export class TabWork {
     this.#only = only;
     this.#lock = new WorkLock(`hearsay: ${name} (work) `);
     this.#spaces = spaces;
-    this.#channel = workChannelOf(name);
+    this.#channel = new BroadcastChannel(`hearsay: ${name} (work)`);
     this.#channel.onmessage = ({ data }) => this.#received(data as Report);
     globalThis.addEventListener?.('pagehide', this.#leave);
     globalThis.addEventListener?.('pageshow', this.#return);
@@ -227,7 +224,7 @@ export class TabWork {
     if (this.#isClosed) return;
     const busy = this.#hasLeft ? null : fields.busy;
     const isHidden = globalThis.document?.hidden === true;
-    const report: Report = { ...fields, busy, isHidden, tab: this.#tab, readsBlocks: true };
+    const report: Report = { ...fields, busy, isHidden, tab: this.#tab };
     if (busy === null) this.#lock.release();
     else this.#lock.hold(this.#tab, { busy, isHidden });
     this.#channel.postMessage(report);

@@ -1,6 +1,6 @@
 /**
  * A tab holds a Web Lock while it has the store open. The lock's name is its last report (tab-work.ts). The browser releases
- * the lock if the tab crashes, so the others can tell that from a tab that hangs. A tab of 0.3.0 holds one only while it is busy.
+ * the lock if the tab crashes, so the others can tell that from a tab that hangs.
  *
  * Tabs of other releases parse the lock's name, so its format must not change.
  */

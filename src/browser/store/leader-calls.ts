@@ -3,7 +3,7 @@
  * store moves continues at the new location.
  *
  * The method names that are passed to `onLeader` or `ask` and the order of their values are sent to the leader tab
- * (leading.ts). It may be of another release, so they must not change.
+ * (leading.ts). Raise `TAB_PROTOCOL` (tabs.ts) when they change.
  */
 import type { HearsayError } from '../../../crdts/errors/error.ts';
 import type { SyncedOptions } from '../../api/store/space/calls.ts';
@@ -72,10 +72,8 @@ export class LeaderCalls {
       forget: (...values) => limit(this.onLeader(() => here().forget(...values), 'forget', {}, ...values)),
       changeRefusals: (...values) =>
         limit(this.onLeader(() => here().changeRefusals(...values), 'changeRefusals', {}, ...values)),
-      noteUndos: (lineages) => this.onLeader(() => here().noteUndos(lineages), 'noteUndos', {}, lineages),
       unsentDots: () => this.#parts.location().here?.host.context.notes.unsentDots?.(),
       pendingWriteOf: (dot) => this.#parts.following().pendingWriteOf(dot),
-      sendUndoNote: (lineage, stored) => this.#parts.following().attachUndoLineage(lineage, stored),
     };
   }
 

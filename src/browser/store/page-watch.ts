@@ -6,7 +6,6 @@
 import { Opaque } from '../../../crdts/handles/opaque.ts';
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { Watch } from '../../api/store/space/watch.ts';
-import { eitherOf, type Prefixes } from '../../core/cluster/prefixes.ts';
 import type { WatchItem, WatchOptions } from '../../api/types/data.ts';
 
 export class PageWatch extends Opaque implements AsyncIterableIterator<WatchItem, undefined> {
@@ -17,8 +16,6 @@ export class PageWatch extends Opaque implements AsyncIterableIterator<WatchItem
   #watch: Watch;
   /** Where the next watch begins: behind the last delivered item, or before a listing that has not ended. */
   #clock: string;
-  /** The prefixes that the store held, within the watched one, when the current watch began. */
-  #heldAtBegin: Prefixes;
   /** True between the delivery of `listing-begins` and that of `listing-ends`. */
   #isListing = false;
   /** True once this watch has been ended, or has delivered a failure. */
@@ -32,17 +29,11 @@ export class PageWatch extends Opaque implements AsyncIterableIterator<WatchItem
     this.#options = options;
     this.#watch = begin(options);
     this.#clock = this.#watch.clock;
-    this.#heldAtBegin = this.#watch.held;
   }
 
   /** See `Watch.clock`. */
   get clock(): string {
     return this.#watch.clock;
-  }
-
-  /** See `Watch.held`. */
-  get held(): Prefixes {
-    return this.#watch.held;
   }
 
   /** See `Watch.isOpen`. A space's handle ends the open watches when it closes. */
@@ -84,13 +75,7 @@ export class PageWatch extends Opaque implements AsyncIterableIterator<WatchItem
 
   /** Begins a watch at the store's new location. */
   #resume(): void {
-    const heldBefore = eitherOf(this.#heldAtBegin, this.#watch.held);
     this.#watch = this.#begin({ ...this.#options, since: this.#clock });
-    this.#heldAtBegin = this.#watch.held;
-    // The keys must be listed again if the store now holds fewer prefixes than before the move. The cursor may not show
-    // that, because a leader of 0.3.0 does not number its evictions. So the new watch is told of the change itself.
-    this.#watch.held = heldBefore;
-    this.#watch.holds(this.#heldAtBegin);
   }
 
   #note({ type, clock }: WatchItem): void {

@@ -3,8 +3,7 @@
  * (tab-coordinator.ts).
  *
  * Invariant: handles, watches and sessions keep working across a move. All other calls are forwarded to the tab that
- * has the space. That tab may be of another release, so the method names that are passed to `onLeader` and `ask`
- * (leading.ts answers them), and the name of the presence channel, must not change.
+ * has the space. leading.ts answers the method names that are passed to `onLeader` and `ask`.
  */
 import { Clock } from '../../../crdts/causality/clock.ts';
 import { endOfPrefix, keyPrefix } from '../../../crdts/encoding/path.ts';

@@ -4,7 +4,6 @@
  * The method names that are passed to `onLeader` and `ask` are sent to other tabs, and must not change
  * (leader-calls.ts).
  */
-import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { DestroyOptions } from '../../api/store/destroying.ts';
 import type { StoreBackend, StoreFeatures } from '../../api/store/store.ts';
 import type { ListedToken } from '../../core/cluster/tokens.ts';
@@ -59,9 +58,8 @@ export class TabStore implements StoreBackend {
     void this.#tabs.ask('join', url).catch(() => {});
   }
 
-  async setPaused(isPaused: boolean): Promise<void> {
-    if (await this.#tabs.onLeader((store) => setPaused(store, isPaused), 'setPaused', {}, isPaused)) return;
-    throw new HearsayError('VersionMismatch', 'A tab of an older release syncs this store. Close or reload it.');
+  setPaused(isPaused: boolean): Promise<void> {
+    return this.#tabs.onLeader((store) => setPaused(store, isPaused), 'setPaused', {}, isPaused);
   }
 
   async hold(prefixes: readonly string[]): Promise<void> {

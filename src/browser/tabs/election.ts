@@ -16,7 +16,9 @@
  * (indexeddb-frames.ts): the tab that took it last. The other tab finds out at its next commit and becomes a follower.
  */
 import { soon } from '../../platform/system/timers.ts';
-import { declareBlocks, leaderLockOf, noteHungLeader } from './older-tabs.ts';
+
+/** A newer tab takes this lock from an older one, so its name must not change. */
+const leaderLockOf = (name: string): string => `hearsay: ${name}`;
 
 /**
  * Time without an answer after which the leader is considered gone. It is longer with locks, where only a hung leader
@@ -159,7 +161,6 @@ export class Election {
     if (this.#locks === undefined || this.#isFrozen || this.#role === 'ended') return;
     this.#placeInQueue = new AbortController();
     const { signal } = this.#placeInQueue;
-    declareBlocks(this.#locks, this.#parts.name, signal);
     void this.#requestLock({ signal }, () => {
       this.#becomeLeader();
       return this.#holdLock();
@@ -221,9 +222,7 @@ export class Election {
     // Without locks, several followers may take over at once. The one that takes the database last stays the leader.
     if (this.#locks === undefined) return this.#becomeLeader();
     // A leader that resigns releases the lock, and the first tab in the queue gets it. Only a hung leader keeps the lock.
-    if (!this.#isLeaderSilent) return;
-    noteHungLeader();
-    void this.#stealLock();
+    if (this.#isLeaderSilent) void this.#stealLock();
   }
 
   /**

@@ -127,7 +127,7 @@ export class TabCoordinator {
       throw denied(name, 'BroadcastChannel', error);
     }
     this.#following = new Following(this.#tab, config.consistency, this.host.context, (message) =>
-      this.#channel.send({ ...message, birth: this.#location.elsewhere?.mirror.storeId } as ToLeader),
+      this.#channel.send({ ...message, birth: this.#location.elsewhere?.mirror.storeId, version: this.versions.own }),
     );
     const askWhoLeads = (): void => this.#channel.send({ type: 'who', tab: this.#tab });
     this.#election = elect({

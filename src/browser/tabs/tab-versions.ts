@@ -5,24 +5,21 @@
  * An older tab still leads while all newer ones are frozen, and for a moment after a newer leader has resigned.
  */
 import type { StoreStatus } from '../../api/types/status.ts';
-import { type TabVersion, tabVersionOf } from './tabs.ts';
+import { isNewer, type TabVersion, tabVersionOf } from './tabs.ts';
 
 /** That of the releases whose leaders state none. */
 const UNSTATED: TabVersion = { app: 0, protocol: 0 };
 
-const isNewer = (one: TabVersion, other: TabVersion): boolean =>
-  one.app === other.app ? one.protocol > other.protocol : one.app > other.app;
-
 export class TabVersions {
-  readonly #own: TabVersion;
+  readonly own: TabVersion;
   #leader: TabVersion;
   /** Of all leaders so far. This tab is still outdated after the newer one has closed. */
   #newest: TabVersion;
 
   constructor(appVersion: number | undefined) {
-    this.#own = tabVersionOf(appVersion);
-    this.#leader = this.#own;
-    this.#newest = this.#own;
+    this.own = tabVersionOf(appVersion);
+    this.#leader = this.own;
+    this.#newest = this.own;
   }
 
   /** Call when a tab announces that it leads, also if it is this one. */
@@ -32,7 +29,7 @@ export class TabVersions {
   }
 
   get isLeaderOlder(): boolean {
-    return isNewer(this.#own, this.#leader);
+    return isNewer(this.own, this.#leader);
   }
 
   /**
@@ -40,14 +37,14 @@ export class TabVersions {
    * attachments must get through too.
    */
   get statedAppVersion(): number | undefined {
-    return Math.max(this.#own.app, this.#leader.app) || undefined;
+    return Math.max(this.own.app, this.#leader.app) || undefined;
   }
 
   /** Returns the leader's status with the `updateRequired` that applies to this tab. */
   statusWith(status: StoreStatus): StoreStatus {
     const { updateRequired: ofLeader, ...rest } = status;
-    if (ofLeader !== undefined && ofLeader.appVersion > this.#own.app) return status;
-    if (!isNewer(this.#newest, this.#own)) return rest;
+    if (ofLeader !== undefined && ofLeader.appVersion > this.own.app) return status;
+    if (!isNewer(this.#newest, this.own)) return rest;
     return { ...rest, updateRequired: { reason: 'tab', appVersion: this.#newest.app } };
   }
 }

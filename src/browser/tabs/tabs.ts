@@ -7,9 +7,11 @@
  *
  * There are two channels, so that followers do not receive the messages meant for the leader.
  *
- * Tabs of different releases share a store, so these messages are a protocol: the names of the channels and fields,
- * and the values of `type`, must not change. A *frame* is one commit (rolling-log.ts). *Blocks* are a newer format of
- * the database, which some releases cannot read (older-tabs.ts).
+ * A *frame* is one commit (rolling-log.ts).
+ *
+ * Only tabs with the same `TAB_PROTOCOL` work together fully. A newer tab takes the lead (tab-versions.ts), and then does
+ * only what the older tabs need to save their work until they are reloaded: it applies their writes, and answers the calls
+ * in `isForAnyProtocol`. So the names of the channels and fields, and the values of `type`, must not change.
  */
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { Actor, Dot } from '../../../crdts/causality/dot.ts';
@@ -23,8 +25,8 @@ import type { StoreStatus } from '../../api/types/status.ts';
 import type { WriteRanges, UndoLineage } from '../../api/store/space/undo-lineage.ts';
 import type { Intent } from '../forwarded-writes/intent.ts';
 
-/** Raise it when followers begin to rely on something new in their leader. They then take the lead from older tabs. */
-const TAB_PROTOCOL = 1;
+/** Raise it when a call to the leader or its answer changes, or when followers rely on something new in their leader. */
+const TAB_PROTOCOL = 2;
 
 /** See tab-versions.ts. */
 export interface TabVersion {
@@ -33,6 +35,9 @@ export interface TabVersion {
 }
 
 export const tabVersionOf = (appVersion = 0): TabVersion => ({ app: appVersion, protocol: TAB_PROTOCOL });
+
+export const isNewer = (one: TabVersion, other: TabVersion): boolean =>
+  one.app === other.app ? one.protocol > other.protocol : one.app > other.app;
 
 /**
  * One write that a tab forwards to the leader. Each tab numbers its writes, so that none is applied twice when the
@@ -52,11 +57,8 @@ export interface ForwardedWrite {
   readonly shown?: Shown | undefined;
   /** The number of the tab's first forwarded write that `shown` does not include. */
   readonly since?: number;
-  /**
-   * The lineage of an undo or redo (undo-lineage.ts). It names this tab's unanswered writes by their numbers. Earlier
-   * versions ignore it.
-   */
-  note?: UndoLineage<WriteRanges | number>;
+  /** Only from a tab of 0.2.0: the lineage of an undo or redo (undo-lineage.ts). */
+  readonly note?: UndoLineage<WriteRanges | number>;
 }
 
 /** Fields that have this type are called `runs`, because released tabs send and store them under that name. */
@@ -82,8 +84,6 @@ export type Done = { readonly number: number } & (
   | {
       readonly dots: readonly Dot[];
       readonly acknowledged: readonly string[];
-      /** The leader has stored the lineage in the write's `note`. */
-      readonly isNoted?: boolean;
       readonly earlier?: Earlier | undefined;
     }
   /** An earlier leader applied the forwarded write, and its dots are unknown. */
@@ -99,27 +99,32 @@ export interface Earlier {
 
 export type Question = { readonly id: number; readonly method: string; readonly values: readonly unknown[] };
 
-/** Leaders without a `TabVersion` may answer these two methods wrongly. They ignore `call`, as they do `orders`. */
-export const questionTypeOf = (method: string): 'ask' | 'call' =>
-  method === 'replicate' || method === 'spaces' ? 'call' : 'ask';
+/**
+ * Returns true for the calls that a tab needs to open the store and its spaces, to await its writes, and to keep the work
+ * that was refused. Their arguments and answers must not change.
+ */
+export const isForAnyProtocol = ({ method, values: [first] }: Question): boolean =>
+  method === 'spaces'
+    ? first === 'open' || first === 'keep'
+    : ['give', 'replicate', 'forget', 'changeRefusals'].includes(method);
 
 export type ToLeader = {
   readonly tab: string;
   /** With forwarded writes and questions: the store that the message is for. Earlier versions omit it. */
   readonly birth?: StoreId | undefined;
-  /** Early builds of 0.3.0 omit it, and so do earlier releases. */
+  /** Also with those. Tabs up to 0.6.0 omit it. */
+  readonly version?: TabVersion | undefined;
+  /** A leader of 0.6.0 ignores a tab without it if the store is large. That tab could then never take the lead. */
   readonly readsBlocks?: true;
 } & (
   | { readonly type: 'who' }
-  /**
-   * Carries forwarded writes. The type and the field are called `orders` because released tabs use that name, so
-   * neither may be renamed.
-   *
-   * Tabs without a `TabVersion` send the type `write`. As leaders, they would miss parts of a newer tab's write. They
-   * ignore the type `orders`, so such writes wait until their own tab has taken the lead.
-   */
+  /** Carries forwarded writes. Tabs up to 0.3.0 send `write`. As leaders, they ignore `orders`, which they would misread. */
   | { readonly type: 'orders' | 'write'; readonly orders: readonly ForwardedWrite[] }
-  | { readonly type: 'ask' | 'call'; readonly question: Question }
+  /**
+   * Tabs up to 0.6.0 send `ask` and `call`. As leaders, they ignore `question`, so a call waits until its tab has taken the
+   * lead. Only `give` comes before that, and is sent as `ask`.
+   */
+  | { readonly type: 'question' | 'ask' | 'call'; readonly question: Question }
   /**
    * `keepsMark` is true if a copy of the tab's writes may still be found (rescue.ts), so its progress mark must stay.
    */
@@ -167,8 +172,8 @@ export type FromLeader = {
   /** From any tab: all must close and forget the store. It is sent again, with `isErased`, once the disk is clear. */
   | { readonly type: 'destroy'; readonly isErased?: boolean | undefined }
   | { readonly type: 'spaceLost'; readonly space: LostSpace }
-  /** The leader resigns. A `failure` of the store applies to all tabs. With `isForOlder`, tabs that read blocks ignore it. */
-  | { readonly type: 'free'; readonly failure: SerializedError | undefined; readonly isForOlder?: true }
+  /** The leader resigns. A `failure` of the store applies to all tabs. */
+  | { readonly type: 'free'; readonly failure: SerializedError | undefined }
 );
 
 /** Sends on one `BroadcastChannel`, and receives on another. */
@@ -237,13 +242,6 @@ export const isTaken = (error: unknown): error is HearsayError =>
  */
 export const isOfRole = (error: unknown): error is HearsayError =>
   error instanceof HearsayError && (error.code === 'StorageLocked' || error.code === 'StorageClosed');
-
-/**
- * Returns true if the former leader failed because a newer tab upgraded the store's format. The newer tab may then
- * lead. The first versions reported this only in the browser's own error text.
- */
-export const isOutdated = ({ code, message }: SerializedError): boolean =>
-  code === 'FormatTooNew' || / failed \(.*\bversion\b/.test(message);
 
 export const errorOf = ({ code, message, facts }: SerializedError): HearsayError =>
   new HearsayError(code, message, facts);

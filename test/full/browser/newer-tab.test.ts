@@ -6,6 +6,7 @@ import { filesOf } from '../../../src/app/files/index.ts';
 import { reloadApp } from '../../../src/app/live/index.ts';
 import { hostOf } from '../../../crdts/handles/host-owner.ts';
 import { open } from '../../../src/browser/open.ts';
+import { type FromLeader, tabChannel, tabVersionOf } from '../../../src/browser/tabs/tabs.ts';
 import { generateKey, issueToken, type OpenOptions, type Store } from '../../../src/index.ts';
 import { eventually } from '../../support/eventually.ts';
 import { fakeLocalStorage } from '../../support/browser/local-storage.ts';
@@ -28,8 +29,26 @@ async function setUp(minAppVersion: number) {
     later(() => tab.close());
     return tab;
   }
-  return { member, newTab };
+  return { member, newTab, name: shared.name };
 }
+
+test('a leader answers its own tab protocol, refuses an older one, and leaves a newer one to take the lead', async () => {
+  const { newTab, name } = await setUp(1);
+  await newTab({ appVersion: 1 });
+  const answers: Extract<FromLeader, { type: 'answer' }>[] = [];
+  const channel = tabChannel(name, (message) => message.type === 'answer' && answers.push(message));
+  later(() => channel.close());
+  const own = tabVersionOf(1);
+  const versions = [{ ...own, protocol: own.protocol + 1 }, { app: 0, protocol: own.protocol + 1 }, undefined, own];
+  for (const [id, version] of versions.entries())
+    channel.send({ type: 'question', tab: 'other', version, question: { id, method: 'sessionToken', values: [] } });
+  await until(() => answers.some(({ id }) => id === 3));
+  expect(answers.map(({ id, error }) => [id, error?.code])).toEqual([
+    [1, 'VersionMismatch'],
+    [2, 'VersionMismatch'],
+    [3, undefined],
+  ]);
+});
 
 describe.each([true, false])('with Web Locks: %s', { timeout: 30_000 }, (hasLocks) => {
   beforeEach(() => void vi.stubGlobal('navigator', hasLocks ? { locks: new FakeLocks() } : {}));

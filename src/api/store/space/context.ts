@@ -17,7 +17,6 @@ import type { ApiIndexes } from '../../types/api-indexes.ts';
 import type { SpaceFeatures, TrashFeature } from '../features/feature.ts';
 import { attachImported } from '../features/imported.ts';
 import { Skipped } from './relied-on.ts';
-import type { UndoLineage } from './undo-lineage.ts';
 import { Unwritten } from './unwritten.ts';
 import type { StoredRefusal } from '../../../core/cluster/notices.ts';
 import type { Subscriber } from '../../access/space.ts';
@@ -71,13 +70,6 @@ export interface LeafBookkeeping {
   unsentDots?(): Clock | undefined;
   /** In a follower tab: returns the unanswered write that reads show under this provisional dot. */
   pendingWriteOf?(dot: Dot): Write | undefined;
-  /** For a follower tab of 0.2.0. See undo-lineage.ts. */
-  noteUndos(notes: readonly UndoLineage[]): Promise<void>;
-  /**
-   * For a leader tab of 0.2.0: sends the lineage with its write, which was just made. Calls `stored` if the leader has
-   * taken it.
-   */
-  sendUndoNote?(note: UndoLineage<Write>, stored: () => void): void;
 }
 
 export class SpaceContext {

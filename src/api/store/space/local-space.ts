@@ -37,7 +37,7 @@ import type { Inspector } from './inspector.ts';
 import { type LeafMemory, Readiness } from './readiness.ts';
 import { Sessions } from './sessions.ts';
 import { StoreHost } from './store-host.ts';
-import { adoptLineages, adoptStoredLineages } from './undo-lineage.ts';
+import { adoptStoredLineages } from './undo-lineage.ts';
 import { checkWait } from '../../../platform/system/checks.ts';
 import type { UnheardMember } from '../../../core/replica/members/freshness.ts';
 import type { Watch } from './watch.ts';
@@ -165,10 +165,6 @@ export class LocalSpace implements SpaceBackend {
       changeRefusals: async (removed, added) => {
         node.change((replica) => replica.refusals?.change(removed, added));
         await node.disk.limited(node.flush());
-      },
-      noteUndos: async (notes) => {
-        adoptLineages(node, notes);
-        await node.flush();
       },
       unsentDots: () => node.delivery.unsentDots(),
     };

@@ -1,14 +1,12 @@
 /**
- * For release 0.2.0, which described an undo by a *lineage* instead of `Edit.dependsOn`. Its stores may hold lineages, its
- * follower tabs send them, and its leader tabs expect them. A lineage is turned into the dependencies of its write.
+ * For release 0.2.0, which described an undo by a *lineage* instead of `Edit.dependsOn`. Its stores may hold lineages, and
+ * so may the writes that its closed tabs have left. A lineage is turned into the dependencies of its write.
  *
  *     h n <number>    one lineage, as JSON
  *
- * The field names of `UndoLineage` and `Restored` are those of that JSON and of the messages between tabs, so they must
- * not change.
+ * The field names of `UndoLineage` and `Restored` are those of that JSON, so they must not change.
  */
 import { decodeUtf8 } from '../../../../crdts/encoding/bytes.ts';
-import { clockOf } from '../../../../crdts/causality/clock.ts';
 import type { Actor, Dot } from '../../../../crdts/causality/dot.ts';
 import type { Path } from '../../../../crdts/encoding/path.ts';
 import type { Key, OrderedStore } from '../../../../crdts/ordered/store.ts';
@@ -54,38 +52,14 @@ export const renamed = <From, To>(lineage: UndoLineage<From>, rename: (write: Fr
   })),
 });
 
-export function rangesOf({ dots }: { readonly dots: readonly Dot[] }): WriteRanges {
-  const ranges: WriteRanges[number][] = [];
-  clockOf(dots).forEach((...range) => ranges.push(range));
-  return ranges;
-}
-
-/** The lineage of an undo or redo that has changed counters. */
-export const lineageOf = <Name>(
-  write: Name,
-  reverted: Name,
-  added: readonly { path: Path; amount: bigint }[],
-): UndoLineage<Name> => ({
-  runs: write,
-  reverted: [reverted],
-  additions: added.map(({ path, amount }) => [path, Number(amount)]),
-  resets: [],
-});
-
-/** Makes the write of each lineage depend on the write that it has reverted, and on those whose values it has restored. */
-export function adoptLineages(node: Node, lineages: readonly UndoLineage[]): void {
-  const dotsIn = (ranges: WriteRanges): Dot[] => ranges.map(([actor, n]) => ({ actor, n }));
+/** Makes the lineage's write depend on the write that it has reverted, and on those whose values it has restored. */
+export function adoptLineage(node: Node, { runs: ranges, reverted, restored = [] }: UndoLineage): void {
+  const dotsIn = (each: WriteRanges = []): Dot[] => each.map(([actor, n]) => ({ actor, n }));
   node.change(({ history }) => {
-    for (const { runs: ranges, reverted, restored = [] } of lineages) {
-      const [first] = dotsIn(ranges);
-      if (first === undefined || history?.dependencies.of(first) !== undefined) continue;
-      const earlier = [reverted[0], ...restored.map(({ origins }) => origins[0]?.[0])];
-      history?.dependencies.add(
-        first,
-        ranges.at(-1)?.[2] ?? first.n,
-        earlier.flatMap((each) => dotsIn(each ?? [])),
-      );
-    }
+    const [first] = dotsIn(ranges);
+    if (first === undefined || history?.dependencies.of(first) !== undefined) return;
+    const earlier = [reverted[0], ...restored.map(({ origins }) => origins[0]?.[0])];
+    history?.dependencies.add(first, ranges.at(-1)?.[2] ?? first.n, earlier.flatMap(dotsIn));
   });
 }
 
@@ -96,7 +70,7 @@ export function adoptStoredLineages(node: Node, store: OrderedStore): void {
     lineages: lineagesIn(bytes),
   }));
   for (const { key, lineages } of stored) {
-    adoptLineages(node, lineages);
+    for (const lineage of lineages) adoptLineage(node, lineage);
     node.keepAll(() => store.delete(key));
   }
 }

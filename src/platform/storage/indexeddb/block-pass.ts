@@ -46,10 +46,6 @@ export interface PassParts {
   readonly durable: () => Durable;
   /** As of the last durable frame. A pass that starts now makes no later frame obsolete. */
   readonly durableSizes: () => LogSizes;
-  /** See `IndexedDbOptions`. */
-  readonly mayConvert: () => Promise<boolean>;
-  /** Called once earlier releases refuse the stored log. */
-  readonly converted: () => void;
   /** Returns true once the storage has failed or is closing. */
   readonly isOver: () => boolean;
   /**
@@ -147,16 +143,14 @@ export class BlockPass {
   }
 
   async #convert(): Promise<boolean> {
-    const { database, log, mayConvert, converted, appendFrame, isOver } = this.#parts;
+    const { database, log, appendFrame, isOver } = this.#parts;
     // The log stays until the first pass ends. A pass that fills the quota would leave no room for commits.
-    if ((await database.freeBytes()) < log.storeBytes) return false;
-    if (!(await mayConvert()) || isOver()) return false;
+    if ((await database.freeBytes()) < log.storeBytes || isOver()) return false;
     // The pass is due again after the next commit.
     if (log.needsFrame) return true;
     log.useBlocks();
     // Older code must be locked out before the first segment. Its compaction drops deletes that the segments need.
     await appendFrame();
-    converted();
     return true;
   }
 

@@ -30,10 +30,6 @@ import { WritePauses } from './write-pauses.ts';
 export interface IndexedDbOptions extends Omit<DatabaseOptions, 'lost'> {
   /** Called with frames once they are durable, before their commits resolve. */
   readonly written?: ((frames: readonly Frame[]) => void) | undefined;
-  /** Asked before the store first gets blocks, which earlier releases refuse. Must not reject. The default is yes. */
-  readonly mayConvert?: (() => Promise<boolean>) | undefined;
-  /** Called when `isConverted` has become true. */
-  readonly converted?: (() => void) | undefined;
 }
 
 /** Writes that are not durable yet. */
@@ -92,7 +88,6 @@ export class IndexedDbStorage implements Storage {
   /** The failed batches that stay in memory after `StorageLocked`, newest first. */
   readonly #handedOn: Batch[] = [];
   #isWriting = false;
-  #isConverted: boolean;
   #last: Promise<void> = Promise.resolve();
   #failure: HearsayError | undefined;
   #closing: Promise<void> | undefined;
@@ -103,7 +98,7 @@ export class IndexedDbStorage implements Storage {
     memory: LoadedStore,
     log: RollingLog,
     corruption: Promise<HearsayError>,
-    { written, converted, mayConvert = async () => true }: IndexedDbOptions,
+    { written }: IndexedDbOptions,
   ) {
     this.#database = database;
     this.#memory = memory;
@@ -111,17 +106,11 @@ export class IndexedDbStorage implements Storage {
     this.damage = corruption;
     this.stall = new Stall(database.giveUp);
     this.#written = written;
-    this.#isConverted = log.usesBlocks;
     this.#pass = new BlockPass({
       database,
       memory,
       log,
       pauses: this.#pauses,
-      mayConvert,
-      converted: () => {
-        this.#isConverted = true;
-        converted?.();
-      },
       durable: () => ({
         frame: this.last - this.#closed.length,
         undo: [...this.#closed, this.#open].map(({ before }) => before),
@@ -143,11 +132,6 @@ export class IndexedDbStorage implements Storage {
     } catch (error) {
       this.abandon(this.#database.failureOf(error));
     }
-  }
-
-  /** True if earlier releases refuse the database. */
-  get isConverted(): boolean {
-    return this.#isConverted;
   }
 
   get pendingBytes(): number {

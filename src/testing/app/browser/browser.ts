@@ -3,7 +3,7 @@
  * (globals.ts). The browser outlasts its users, who sign in and out.
  *
  * Known limit: tabs are always visible, and are never frozen or told that they will close. So no story meets F33, F34,
- * F35, F37, F43 or F44 (docs/reference/KNOWN-FAULTS.md).
+ * F35, F43 or F44 (docs/reference/KNOWN-FAULTS.md).
  */
 import type { Engine } from '../../../../crdts/engine/engine.ts';
 import type { Platform } from '../../../api/store/platform.ts';

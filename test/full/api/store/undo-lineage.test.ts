@@ -1,11 +1,10 @@
-/** The notes about undos that release 0.2.0 has stored, or that its follower tabs send. */
+/** The notes about undos that release 0.2.0 has stored. */
 import { expect, test } from 'vitest';
 import { encodeUtf8 } from '../../../../crdts/encoding/bytes.ts';
 import { endOfPrefix, keyPrefix, typed } from '../../../../crdts/encoding/path.ts';
 import { keyOfNumber } from '../../../../crdts/records/records.ts';
-import { rangesOf } from '../../../../src/api/store/space/undo-lineage.ts';
 import { hostOf } from '../../../../crdts/handles/host-owner.ts';
-import { generateKey, issueToken } from '../../../../src/index.ts';
+import { generateKey, issueToken, type Write } from '../../../../src/index.ts';
 import { openProxied } from '../../../support/features/files.ts';
 import { afterEachTidy, openStore, QUICK, temporaryDir } from '../../../support/stores.ts';
 
@@ -13,7 +12,9 @@ afterEachTidy();
 
 const NOTES = 'h\0\0n';
 
-test.each(['stored', 'sent'])('an undo with a %s note is refused with the addition that it takes back', async (how) => {
+const rangesOf = ({ dots }: Write) => dots.map(({ actor, n }) => [actor, n, n]);
+
+test('an undo with a stored note is refused with the addition that it takes back', async () => {
   const key = generateKey();
   const { member, proxy } = await openProxied({ key, validate: ({ newValue }) => newValue !== 12, pace: QUICK });
   const token = issueToken(key, { user: 'ann', write: [''] });
@@ -26,10 +27,8 @@ test.each(['stored', 'sent'])('an undo with a %s note is refused with the additi
   const additions = [[typed(keyPrefix('n'), 'counter'), -5] as const];
   const note = { runs: rangesOf(undo), reverted: [rangesOf(addition)], additions, resets: [] };
   const { context } = hostOf(first);
-  if (how === 'sent') await context?.notes.noteUndos([note]);
-  else
-    for (const [n, text] of ['{"runs":', '{"runs":7}', JSON.stringify(note)].entries())
-      context?.observed?.engine.store.put(NOTES + keyOfNumber(n + 1), encodeUtf8(text));
+  for (const [n, text] of ['{"runs":', '{"runs":7}', JSON.stringify(note)].entries())
+    context?.observed?.engine.store.put(NOTES + keyOfNumber(n + 1), encodeUtf8(text));
   await first.register('last').set(1);
   await first.close();
 

@@ -72,16 +72,13 @@ function refuse(): never {
   throw new DOMException('no room', 'QuotaExceededError');
 }
 
-test('a store gets blocks only once it is large and may convert, and its log is then short', async () => {
+test('a store gets blocks only once it is large, and its log is then short', async () => {
   const name = newName();
-  let isAllowed = true;
-  const storage = await openIndexedDb({ name, mayConvert: async () => isAllowed });
-  for (const [keyCount, allowed, version] of [
-    [100, true, 2],
-    [300, false, 2],
-    [100, true, 3],
+  const storage = await openIndexedDb({ name });
+  for (const [keyCount, version] of [
+    [100, 2],
+    [300, 3],
   ] as const) {
-    isAllowed = allowed;
     await fill(storage, version, keyCount);
     await storage.compact();
     expect(await versionOf(name)).toBe(version);
@@ -170,9 +167,12 @@ for (const fault of ['is over the quota', 'commits, but reports a failure'])
   test.each([0, 1, 2])(`a conversion loses nothing and resumes if its transaction %i ${fault}`, async (failing) => {
     for (const isReopened of [false, true]) {
       const name = newName();
-      let storage = await openIndexedDb({ name, mayConvert: async () => false });
+      // Without room, the conversion does not start.
+      const noRoom = vi.spyOn(Database.prototype, 'freeBytes').mockResolvedValue(0);
+      let storage = await openIndexedDb({ name });
       await fill(storage, 1);
       storage = await reopened(name, storage);
+      noRoom.mockRestore();
       const replaceSegments = Reflect.get(Database.prototype, 'replaceSegments');
       let calls = 0;
       const spy = vi.spyOn(Database.prototype, 'replaceSegments').mockImplementation(async function (
@@ -274,7 +274,6 @@ test.each([
     void storage.compact();
   });
   expect((await bytesIn(name, SEGMENTS)) > 0).toBe(frameCount > 0);
-  expect(storage.isConverted).toBe(frameCount > 0);
   storage.put('late', Uint8Array.of(1));
   await expect(storage.commit()).rejects.toMatchObject({ code: 'StorageLocked' });
   await storage.close();
