@@ -15,12 +15,11 @@
  * Sources: RFC 6762 (multicast DNS), RFC 6763 (DNS-based service discovery).
  */
 import { isIPv4 } from 'node:net';
-import { isDiallable, urlOf } from './addresses.ts';
+import type { ResponseOutgoingPacket } from 'multicast-dns';
+import { type Interfaces, isDiallable, urlOf } from './addresses.ts';
 import { ANNOUNCED_NAME_CHARS_MAX, type Announcement, type Sighting } from './contract.ts';
 
-/** Without the underscore, as bonjour-service expects. */
-export const SERVICE_TYPE = 'hearsay';
-export const SERVICE_NAME = `_${SERVICE_TYPE}._tcp.local`;
+export const SERVICE_NAME = '_hearsay._tcp.local';
 
 /**
  * The most records read per packet. An announcement has 5, plus one per address. The largest packet (9 kB) can hold
@@ -52,6 +51,49 @@ export function textOf({ tag, node, version, name, isTls }: Announcement): Recor
 
 /** Returns the host name for a node's address records. */
 export const hostOf = (node: string): string => `hearsay-${node}.local`;
+
+export type Answer = ResponseOutgoingPacket['answers'][number];
+
+/** Returns the records of a node on a machine with these interfaces. */
+export function announcedRecords(announcement: Announcement, interfaces: Interfaces): Answer[] {
+  const { node, port } = announcement;
+  const [instance, host] = [`${node}.${SERVICE_NAME}`, hostOf(node)];
+  const texts = Object.entries(textOf(announcement)).map(([key, value]) => `${key}=${value}`);
+  // A tunnel has no hardware address.
+  const addresses = Object.values(interfaces)
+    .flatMap((infos = []) => infos)
+    .filter(({ internal, mac }) => !internal && mac !== '00:00:00:00:00:00');
+  return [
+    { name: SERVICE_NAME, type: 'PTR', ttl: 28_800, data: instance },
+    { name: instance, type: 'SRV', ttl: 120, data: { port, target: host } },
+    { name: instance, type: 'TXT', ttl: 4_500, data: texts },
+    // Tools list the kinds of service by this name (RFC 6763 §9).
+    { name: '_services._dns-sd._udp.local', type: 'PTR', ttl: 120, data: SERVICE_NAME },
+    ...addresses.map(
+      ({ family, address }): Answer => ({
+        name: host,
+        type: family === 'IPv4' ? 'A' : 'AAAA',
+        ttl: 120,
+        data: address,
+      }),
+    ),
+  ];
+}
+
+export interface Question {
+  readonly name: string;
+  readonly type: string;
+}
+
+/** Returns the response to a query, unless it is about other records. A query for the service gets them all. */
+export function responseTo(questions: readonly Question[], records: readonly Answer[]): ResponseOutgoingPacket | null {
+  const answers = records.filter((record) =>
+    questions.some(({ name, type }) => (type === record.type || type === 'ANY') && isSame(name, record.name)),
+  );
+  const isForService = answers.some(({ name }) => name === SERVICE_NAME);
+  const additionals = isForService ? records.filter((each) => each.type !== 'PTR' && !answers.includes(each)) : [];
+  return answers.length === 0 ? null : { answers, additionals };
+}
 
 /**
  * Extracts announcements and goodbyes from a response decoded by `dns-packet`. `from` is the sender's address, which is

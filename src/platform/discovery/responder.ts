@@ -1,32 +1,25 @@
 /**
- * One multicast DNS socket on one local address. It announces through `bonjour-service` and receives through that
- * package's socket (`multicast-dns`).
+ * One multicast DNS socket on one local address. It announces a node and answers queries for it, with the records of
+ * dns-sd.ts. It does not probe for name conflicts, which is safe because names here contain the node id.
  *
- * The package's own API for finding services (its "browser") is not used, because it keeps every node ever announced,
- * ignores address changes, and does not report repeated announcements. dns-sd.ts parses the packets instead. That needs
- * access to the package's private socket, so the package's version is pinned.
- *
- * Other pitfalls:
+ * Pitfalls of the package `multicast-dns`:
  * - The socket's `error` event (port 5353 in use, no permission) has no listener by default and would crash the
  *   process.
  * - Given the option `interface` without `bind`, the socket binds to the interface's address, and Linux then delivers
  *   no multicast to it.
- * - The package probes for name conflicts and prints them to the console. Probing is turned off, which is safe because
- *   names here contain the node id.
  */
 import { createSocket } from 'node:dgram';
-import BonjourService from 'bonjour-service';
+import { networkInterfaces } from 'node:os';
+import multicastDns from 'multicast-dns';
 import type { Announcement } from './contract.ts';
-import { hostOf, SERVICE_NAME, SERVICE_TYPE, textOf } from './dns-sd.ts';
+import { announcedRecords, type Answer, type Question, responseTo, SERVICE_NAME } from './dns-sd.ts';
+
+/** Packets get lost, so an announcement is repeated. The pause triples each time (RFC 6762 §8.3). */
+const REPEAT_MS = { first: 3_000, max: 3_600_000 } as const;
 
 export interface Sender {
   readonly address: string;
   readonly port: number;
-}
-
-export interface Question {
-  readonly name: string;
-  readonly type: string;
 }
 
 /** A query decoded by `dns-packet`. */
@@ -66,21 +59,17 @@ export interface Socket extends Pick<Responder, 'drop'> {
   send(packet: object, to?: Sender | null, sent?: () => void): void;
 }
 
-/** The part of the package's socket that is used here. */
-interface PackageSocket {
-  on(name: 'query', listener: (packet: Query, from: Sender) => void): void;
+/** The package's types lack `send`. */
+type PackageSocket = multicastDns.MulticastDNS & {
   send(packet: object, to: Sender | null, sent: (error?: Error | null) => void): void;
-  on(name: 'error' | 'warning', listener: (error: Error & { code?: string }) => void): void;
-  on(name: 'response', listener: (packet: unknown, from: { readonly address: string }) => void): void;
-  query(name: string, type: 'PTR', sent: (error?: Error | null) => void): void;
-}
+};
 
 export const openResponder: OpenResponder = open;
 
 /** Like `openResponder`. For IPv6, `address` is `::%` and the zone of an interface. */
 export const openSocket: (...values: Parameters<OpenResponder>) => Socket = open;
 
-function familyOptionsOf(address: string): object {
+function familyOptionsOf(address: string): multicastDns.Options {
   if (!address.startsWith('::%')) return { bind: '0.0.0.0' };
   // The package's own socket would also take IPv4 packets.
   const socket = createSocket({ type: 'udp6', reuseAddr: true, ipv6Only: true });
@@ -95,10 +84,9 @@ function open(address: string, port: number, events: ResponderEvents): Responder
       if (!isOver) events.failed(error as Error);
     });
   };
-  let bonjour: BonjourService;
+  let socket: PackageSocket;
   try {
-    const options = { interface: address, port, ...familyOptionsOf(address) };
-    bonjour = new BonjourService(options as Partial<ConstructorParameters<typeof BonjourService>[0] & object>, fail);
+    socket = multicastDns({ interface: address, port, ...familyOptionsOf(address) }) as PackageSocket;
   } catch (error) {
     fail(error);
     return {
@@ -109,15 +97,22 @@ function open(address: string, port: number, events: ResponderEvents): Responder
       drop: () => void (isOver = true),
     };
   }
-  const socket = (bonjour as unknown as { readonly server: { readonly mdns: PackageSocket } }).server.mdns;
+  let records: Answer[] = [];
+  let repeating: NodeJS.Timeout | undefined;
+  const failIfAny = (error: Error | null): void => void (error && fail(error));
   socket.on('error', fail);
   // System errors have an errno code. Any other warning is about a packet that could not be parsed.
-  socket.on('warning', (error) => (/^E[A-Z]+$/.test(error.code ?? '') ? fail(error) : events.garbage()));
+  socket.on('warning', (error: NodeJS.ErrnoException) =>
+    /^E[A-Z]+$/.test(error.code ?? '') ? fail(error) : events.garbage(),
+  );
   socket.on('response', (packet, { address: from }) => {
     if (!isOver) events.onResponse(packet, from);
   });
   socket.on('query', (packet, from) => {
-    if (!isOver) events.onQuery?.(packet, from);
+    if (isOver) return;
+    const response = responseTo(packet.questions ?? [], records);
+    if (response !== null) attempt(() => socket.respond(response, failIfAny));
+    events.onQuery?.(packet as Query, from);
   });
   const attempt = (action: () => void): void => {
     if (isOver) return;
@@ -129,29 +124,28 @@ function open(address: string, port: number, events: ResponderEvents): Responder
   };
   const close = (done?: () => void): void => {
     isOver = true;
+    clearTimeout(repeating);
     try {
-      bonjour.destroy(done);
+      socket.destroy(done);
     } catch {
       // The socket never opened.
       done?.();
     }
   };
+  const repeat = (pauseMs: number): void =>
+    attempt(() => {
+      socket.respond(records, failIfAny);
+      if (pauseMs < REPEAT_MS.max) repeating = setTimeout(() => repeat(3 * pauseMs), pauseMs).unref();
+    });
   return {
     announce(announcement) {
-      const { node, port: listening } = announcement;
       attempt(() => {
-        bonjour.publish({
-          name: node,
-          type: SERVICE_TYPE,
-          port: listening,
-          host: hostOf(node),
-          txt: textOf(announcement),
-          probe: false,
-        });
+        records = announcedRecords(announcement, networkInterfaces());
+        repeat(REPEAT_MS.first);
       });
     },
     ask() {
-      attempt(() => socket.query(SERVICE_NAME, 'PTR', (error) => error && fail(error)));
+      attempt(() => socket.query(SERVICE_NAME, 'PTR', failIfAny));
     },
     send(packet, to = null, sent) {
       attempt(() =>
@@ -164,10 +158,14 @@ function open(address: string, port: number, events: ResponderEvents): Responder
     },
     stop(done) {
       if (isOver) return void setImmediate(done);
+      if (records.length === 0) return close(() => setImmediate(done));
       // Ignore errors from here on, because nothing can be done about them.
       isOver = true;
       try {
-        bonjour.unpublishAll(() => close(done));
+        socket.respond(
+          records.map((record) => ({ ...record, ttl: 0 })),
+          () => close(done),
+        );
       } catch {
         close(done);
       }

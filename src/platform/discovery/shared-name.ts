@@ -26,9 +26,9 @@ import { isIPv4 } from 'node:net';
 import { idleTimers, type Timers } from '../system/timers.ts';
 import { isInSubnet, isOnLink6, type Link6 } from './addresses.ts';
 import type { LanAddress } from './contract.ts';
-import { recordsOf } from './dns-sd.ts';
+import { type Question, recordsOf } from './dns-sd.ts';
 import { MDNS_PORT, RETRY_MS, socketFailureOf } from './mdns.ts';
-import { openSocket, type Query, type Question, type Sender, type Socket } from './responder.ts';
+import { openSocket, type Query, type Sender, type Socket } from './responder.ts';
 
 /** The most that §6.7 allows for one-shot queries. A longer one keeps a dead member's address in caches for longer. */
 const TTL_S = 10;

@@ -1,6 +1,7 @@
 /** Discovery: the contract for each implementation, untrusted packets, changing interfaces, and failing sockets. */
 import { createSocket } from 'node:dgram';
 import type { NetworkInterfaceInfo } from 'node:os';
+import BonjourService from 'bonjour-service';
 import fc from 'fast-check';
 import { afterEach, describe, expect, test } from 'vitest';
 import {
@@ -10,7 +11,14 @@ import {
   OWN_URLS_MAX,
   ownUrls,
 } from '../../../../src/platform/discovery/addresses.ts';
-import { readPacket, SERVICE_NAME, textOf } from '../../../../src/platform/discovery/dns-sd.ts';
+import {
+  announcedRecords,
+  hostOf,
+  readPacket,
+  responseTo,
+  SERVICE_NAME,
+  textOf,
+} from '../../../../src/platform/discovery/dns-sd.ts';
 import { ASK_MAX_MS, openMdns, POLL_MS, RETRY_MS } from '../../../../src/platform/discovery/mdns.ts';
 import { memoryLan } from '../../../support/network/memory-discovery.ts';
 import { openResponder, type Responder, type ResponderEvents } from '../../../../src/platform/discovery/responder.ts';
@@ -55,6 +63,58 @@ if (problem === undefined) {
 } else {
   console.log(`mDNS is not tested over real sockets: ${problem}`);
 }
+
+describe.skipIf(problem !== undefined)('beside bonjour-service, on which members of 0.6.0 run', () => {
+  async function both(): Promise<{ ear: Ear; bonjour: () => BonjourService }> {
+    const port = await freeUdpPort();
+    const ear = new Ear((options) => openMdns({ ...options, port, interfaces: () => loopback }));
+    undo.push(() => ear.discovery.stop());
+    const bonjour = (): BonjourService => {
+      const opened = new BonjourService({ port, interface: '127.0.0.1', bind: '0.0.0.0' } as object);
+      undo.push(() => opened.destroy());
+      return opened;
+    };
+    return { ear, bonjour };
+  }
+  const { node, port } = announcement('a');
+  const txt = textOf(announcement('a'));
+
+  test('its node is found', async () => {
+    const { ear, bonjour } = await both();
+    bonjour().publish({ name: node, type: 'hearsay', port, host: hostOf(node), txt, probe: false });
+    expect(await ear.sees(node)).toMatchObject({ name: 'node a', isOurs: true });
+  });
+
+  test('it finds this node, and hears its goodbye', async () => {
+    const { ear, bonjour } = await both();
+    ear.discovery.announce(announcement('a'));
+    const browser = bonjour().find({ type: 'hearsay' });
+    const next = (name: 'up' | 'down'): Promise<unknown> => new Promise((resolve) => browser.on(name, resolve));
+    expect(await next('up')).toMatchObject({ name: node, port, host: hostOf(node), txt });
+    const gone = next('down');
+    await ear.discovery.stop();
+    expect(await gone).toMatchObject({ name: node });
+  });
+});
+
+test('a query gets one response with the records that it asks for', () => {
+  const { node } = announcement('a');
+  const records = announcedRecords(announcement('a'), { ...loopback, eth0: [address('10.0.0.1'), address('fd00::1')] });
+  const typesFor = (...questions: [name: string, type: string][]): string[][] | null => {
+    const response = responseTo(
+      questions.map(([name, type]) => ({ name, type })),
+      records,
+    );
+    return response && [response.answers, response.additionals ?? []].map((some) => some.map(({ type }) => type));
+  };
+  expect(typesFor([SERVICE_NAME, 'PTR'], [SERVICE_NAME.toUpperCase(), 'PTR'])).toEqual([
+    ['PTR'],
+    ['SRV', 'TXT', 'A', 'AAAA'],
+  ]);
+  expect(typesFor([`${node}.${SERVICE_NAME}`, 'ANY'])).toEqual([['SRV', 'TXT'], []]);
+  expect(typesFor([hostOf(node).toUpperCase(), 'A'])).toEqual([['A'], []]);
+  expect(typesFor(['_ipp._tcp.local', 'PTR'], [SERVICE_NAME, 'A'])).toBeNull();
+});
 
 // ---------------------------------------------------------------- packets
 
