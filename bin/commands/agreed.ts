@@ -13,6 +13,7 @@ export interface AgreedOptions extends VotedOptions {
   readonly ifVersion?: number;
   readonly create?: boolean;
   readonly string?: boolean;
+  readonly encoding?: string;
   readonly count?: number;
 }
 
@@ -38,7 +39,7 @@ export async function get(name: string, { json, local, timeout, ...options }: Ag
 }
 
 export async function set(name: string, text: string, options: AgreedOptions): Promise<void> {
-  const body = { value: parseValue(text, options.string === true), version: options.create ? 0 : options.ifVersion };
+  const body = { value: parseValue(text, options), version: options.create ? 0 : options.ifVersion };
   const answer = await change<Row>(options, 'PUT', pathOf(name), { body });
   await (options.json ? printJson(answer) : print(String(answer.version)));
 }

@@ -40,6 +40,8 @@ interface AskingOptions {
 export interface PlaceOptions extends NodeOptions, AskingOptions {
   readonly field?: readonly string[];
   readonly type?: string;
+  /** That of standard input. */
+  readonly encoding?: string;
 }
 
 /** Pagination options. Without any of them, `get` prints the whole value. */
@@ -120,7 +122,7 @@ export async function ask<Answer extends object>(
 export async function get(key: string, options: GetOptions): Promise<void> {
   if (options.allVersions) return (await import('./explain.ts')).versions(key, options);
   if (options.has !== undefined) {
-    const element = JSON.stringify(parseValue(options.has, options.string === true));
+    const element = JSON.stringify(parseValue(options.has, options));
     const query = { ...placeQuery(options, 'set'), element };
     const answer = await ask<{ value: boolean; ttlMs?: number }>(options, 'GET', key, query);
     await (options.json ? printJson(answer) : print(String(answer.value)));
@@ -221,7 +223,7 @@ async function getPages(key: string, { after, ...options }: GetOptions): Promise
     }
     case 'set':
     case 'set-remove-wins': {
-      const cursor = after === undefined ? after : JSON.stringify(parseValue(after, options.string === true));
+      const cursor = after === undefined ? after : JSON.stringify(parseValue(after, options));
       const range = { ...options, after: cursor };
       for await (const page of pagesOf<Json>(source, path, placeQuery(options), range, ({ length }) => length)) {
         for (const element of page) await print(options.json ? jsonText(element) : valueCell(element));

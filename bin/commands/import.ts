@@ -18,7 +18,7 @@ import { jsonText } from '../output/controls.ts';
 import { EXIT, Failure, failureOf, usageFailure } from '../output/failure.ts';
 import { bytesText } from '../formats/format.ts';
 import { type CollectionOptions, importCollection } from '../import/collection/load.ts';
-import { linesOf, openInput, readAll } from '../import/input.ts';
+import { openInput, readAll } from '../import/input.ts';
 import { importTable, ROWS_SHOWN, SHOWN_COLUMNS } from '../import/load.ts';
 import { CHARS_A_REQUEST, ITEMS_A_REQUEST } from '../import/requests.ts';
 import { type Item, Ledgers, mayBeOfStock } from '../import/ledgers.ts';
@@ -28,7 +28,7 @@ import { checkPrefix, count } from '../import/table.ts';
 import { cutLine, note, print, printJson } from '../output/output.ts';
 import { Progress } from '../output/progress.ts';
 import { sourceOf } from '../access/source.ts';
-import { unreadable } from '../input/text-file.ts';
+import { readLines, unreadable } from '../input/text-file.ts';
 
 export interface ImportOptions extends CollectionOptions {
   readonly collection?: string;
@@ -54,7 +54,6 @@ const TABLE_OPTIONS = [
   'only',
   'ignore',
   'replaceSlash',
-  'encoding',
   'delimiter',
   'headerLine',
   'lastLine',
@@ -83,7 +82,7 @@ export async function importValues(file: string, options: ImportOptions): Promis
   const isExport = format === 'export' || skip !== undefined;
   if (isTable && isExport)
     throw usageFailure('--skip and --format export cannot be combined with the options for CSV and JSON.');
-  const input = await openInput(file);
+  const input = await openInput(file, options.encoding);
   try {
     if (skip !== undefined && format === undefined && input.kind === 'other' && /\.[ct]sv$/i.test(file))
       throw usageFailure(
@@ -106,10 +105,10 @@ async function previewExport(
   options: ImportOptions,
   warnings?: readonly string[],
 ): Promise<void> {
-  const { json, skip = 0, prefix = '' } = options;
+  const { json, encoding, skip = 0, prefix = '' } = options;
   const items: Item[] = [];
   let [at, itemCount, openCount] = [0, 0, 0];
-  for await (const lines of linesOf(file, chunks)) {
+  for await (const lines of readLines(file, { encoding, mayBeCut: true, chunks })) {
     for (const line of lines) {
       openCount += nestingOf(line);
       if (++at <= skip || isBlank(line)) continue;
@@ -146,10 +145,10 @@ async function importExport(
   options: ImportOptions,
   warnings?: readonly string[],
 ): Promise<void> {
-  const { json, skip = 0, prefix = '' } = options;
+  const { json, encoding, skip = 0, prefix = '' } = options;
   await using source = await sourceOf(options);
   const total = file === '-' ? null : await sizeOf(file);
-  if (total !== null) await checkLines(file, skip);
+  if (total !== null) await checkLines(file, skip, encoding);
   const all: Imported = { written: 0, unchanged: 0, expired: 0 };
   const skipped = new Skipped();
   const stocks = new StockImport(options);
@@ -205,7 +204,7 @@ async function importExport(
   };
   process.once('SIGINT', interrupt);
   try {
-    for await (const lines of linesOf(file, chunks)) {
+    for await (const lines of readLines(file, { encoding, mayBeCut: true, chunks })) {
       for (const line of lines) {
         lineCount++;
         bytes += Buffer.byteLength(line) + 1;
@@ -269,9 +268,9 @@ async function sizeOf(file: string): Promise<number | null> {
 }
 
 /** Scans the file and throws if it has a wrong encoding or an inexact number. */
-async function checkLines(file: string, skip: number): Promise<void> {
+async function checkLines(file: string, skip: number, encoding: string | undefined): Promise<void> {
   let at = 0;
-  for await (const lines of linesOf(file)) {
+  for await (const lines of readLines(file, { encoding, mayBeCut: true })) {
     for (const line of lines) {
       if (++at <= skip) continue;
       try {

@@ -12,6 +12,7 @@ export interface QueueOptions extends VotedOptions {
   readonly delay?: number;
   readonly attempts?: number;
   readonly string?: boolean;
+  readonly encoding?: string;
   readonly ttl?: number;
   readonly wait?: number;
   readonly error?: string;
@@ -34,7 +35,7 @@ const WAIT_MS_MAX = 50_000;
 const pathOf = (name: string): string => `/v1/queues/${keySegment(name)}`;
 
 export async function add(name: string, text: string, options: QueueOptions): Promise<void> {
-  const value = parseValue(text, options.string === true);
+  const value = parseValue(text, options);
   const body = { op: 'add', value, job: options.id, delayMs: options.delay, attemptsMax: options.attempts };
   const answer = await change<{ job: string; isAdded: boolean }>(options, 'POST', pathOf(name), { body });
   if (options.json) return printJson(answer);

@@ -17,19 +17,23 @@ import { textLines } from '../input/text.ts';
 
 export interface ShellOptions extends SourceOptions {
   readonly keepGoing?: boolean;
+  readonly encoding?: string;
 }
 
 /** A command may be as long as the largest request. An unclosed quote cannot take more memory than that. */
 const COMMAND_CHARS_MAX = 8 * 2 ** 20;
 
-export async function shell({ keepGoing = false, ...target }: ShellOptions, create: CreateProgram): Promise<void> {
+export async function shell(
+  { keepGoing = false, encoding, ...target }: ShellOptions,
+  create: CreateProgram,
+): Promise<void> {
   await using source = await sourceOf(target);
   const { dir } = target;
   const runner = new Runner(create, target, dir === undefined ? undefined : { dir, client: source.client });
   try {
     process.exitCode = await (process.stdin.isTTY
       ? runInteractive(runner, source, target)
-      : runScript(runner, keepGoing));
+      : runScript(runner, keepGoing, encoding));
   } finally {
     runner.close();
   }
@@ -68,9 +72,9 @@ async function runInteractive(runner: Runner, { client }: Source, { url, dir }: 
 }
 
 /** Returns the exit code of the first command that failed. */
-async function runScript(runner: Runner, keepGoing: boolean): Promise<number> {
+async function runScript(runner: Runner, keepGoing: boolean, encoding: string | undefined): Promise<number> {
   let firstCode: number = EXIT.ok;
-  for await (const { line, number } of commandsOfScript()) {
+  for await (const { line, number } of commandsOfScript(encoding)) {
     const { exitCode, signal, isExit } = await runLine(runner, line, firstCode);
     if (isExit || signal !== undefined) return exitCode;
     if (exitCode === EXIT.ok) continue;
@@ -83,11 +87,11 @@ async function runScript(runner: Runner, keepGoing: boolean): Promise<number> {
 }
 
 /** Yields each command with the number of its first line. */
-async function* commandsOfScript(): AsyncGenerator<{ line: Line; number: number }> {
+async function* commandsOfScript(encoding: string | undefined): AsyncGenerator<{ line: Line; number: number }> {
   let [begun, count, number] = ['', 0, 0];
   let quote = '';
   const unfinished = (): Error => usageFailure(`Line ${number} has an unclosed quote, or ends with a backslash.`);
-  for await (const texts of textLines(process.stdin as AsyncIterable<Buffer>, false)) {
+  for await (const texts of textLines(process.stdin as AsyncIterable<Buffer>, false, encoding)) {
     for (const text of texts) {
       count++;
       if (begun === '') number = count;

@@ -40,9 +40,9 @@ const NAMED_MAX = 10;
 export async function set(key: string, text: string, options: WriteOptions): Promise<void> {
   const { type = 'register', merge } = options;
   if (merge && type !== 'map') throw usageFailure('--merge needs --type map.');
-  const input = text === '-' ? readInput(options.string === true) : text;
+  const input = text === '-' ? readInput(options) : text;
   if (text === '-' && (await writeBack(key, input, options))) return;
-  const [value = null] = await asFieldValues(key, [parseValue(text, options.string === true, input)], options);
+  const [value = null] = await asFieldValues(key, [parseValue(text, options, input)], options);
   const isList =
     type === 'map' && Array.isArray(value) && (await typesAt(key, options.field ?? [], options)).includes('list');
   if (type === 'map' && !isList && kindOf(value) !== 'a JSON object')
@@ -105,7 +105,7 @@ export async function changeSet(
   options: WriteOptions,
 ): Promise<void> {
   const query = placeQuery(options, 'set');
-  const parsed = texts.map((text) => parseValue(text, options.string === true));
+  const parsed = texts.map((text) => parseValue(text, options));
   const values = await asFieldValues(key, parsed, options);
   if (op === 'add') await refuseMixing(key, options.type ?? 'set', options);
   const misses = new Misses<Json>();
@@ -130,7 +130,7 @@ export async function changeList(key: string, changes: readonly object[], option
 export function insertions(texts: readonly string[], index: number | undefined, options: WriteOptions): object[] {
   return texts.map((text, i) => ({
     op: 'insert',
-    value: parseValue(text, options.string === true),
+    value: parseValue(text, options),
     index: index === undefined || index < 0 ? index : index + i,
     ttlMs: options.ttl,
   }));
@@ -194,9 +194,9 @@ function noteTrashed([first, ...others]: readonly string[]): void {
   note(`${jsonText(first)} ${subject} in the trash. "hearsay trash restore" brings a row back.`);
 }
 
-async function* pipedKeys({ json }: PlaceOptions): AsyncGenerator<readonly string[], void> {
+async function* pipedKeys({ json, encoding }: PlaceOptions): AsyncGenerator<readonly string[], void> {
   let count = 0;
-  for await (const keys of keysFromInput()) {
+  for await (const keys of keysFromInput(encoding)) {
     count += keys.length;
     yield keys;
   }

@@ -6,7 +6,7 @@ import type { InitOptions, RecoverOptions } from '../commands/agreement.ts';
 import type { LockOptions } from '../commands/lock.ts';
 import type { QueueOptions } from '../commands/queue.ts';
 import type { NodeOptions } from '../access/source.ts';
-import { addressCommand, examples, readOnlyCommand, nodeCommand, VALUES, withSpace } from './common.ts';
+import { addressCommand, encodingOption, examples, readOnlyCommand, nodeCommand, VALUES, withSpace } from './common.ts';
 
 const agreed = () => import('../commands/agreed.ts');
 const queue = () => import('../commands/queue.ts');
@@ -63,6 +63,7 @@ function defineAgreed(program: Command): void {
     .option('--if-version <version>', 'only if the key has this version; otherwise the exit code is 5', REVISION)
     .addOption(new Option('--create', 'only if the key is absent').conflicts('ifVersion'))
     .option('--string', STRING)
+    .addOption(encodingOption())
     .addHelpText(
       'after',
       `${VALUES}\n${examples('hearsay agreed set name:ann 7 --create', 'hearsay agreed set stock 4 --if-version 12')}`,
@@ -102,7 +103,7 @@ The command runs without a shell. For a cron job, pass "-n -E 0".
   another holder can start. The exit code is 8. This also happens if the node
   at --url is down for more than about half of --ttl.
 - On Windows, the command may be a batch file, such as npm, if no argument has
-  a % or a line break. A lost lock ends the command and its children at once.
+  a line break. A lost lock ends the command and its children at once.
 - If hearsay lock itself is killed with SIGKILL, the command keeps running, and
   the lock expires after --ttl.`;
 
@@ -142,6 +143,7 @@ function defineQueue(program: Command): void {
     .option('--delay <duration>', 'make the job ready after this time', span(0))
     .option('--attempts <count>', 'attempts before it becomes a dead letter; default: 5', parseCount(1, 1_000))
     .option('--string', STRING)
+    .addOption(encodingOption())
     .addHelpText('after', `${VALUES}\n${examples(`hearsay queue add mail '{"to":"ann"}' --id welcome:ann`)}`)
     .action(async (name: string, value: string, options: QueueOptions) => (await queue()).add(name, value, options));
 

@@ -2,6 +2,7 @@
 import { type Command, type CommandOptions, Option } from 'commander';
 import { collect, parseCount, parseLevel, parseTimeout, URL_DEFAULT } from '../input/arguments.ts';
 import { usageFailure } from '../output/failure.ts';
+import { parseEncoding } from '../input/text.ts';
 import { parseAt } from '../input/times.ts';
 
 export const TYPES = [
@@ -64,6 +65,12 @@ export function withDir(command: Command): Command {
     });
 }
 
+/** The option of every command that reads data as text. */
+export const encodingOption = (what = 'standard input'): Option =>
+  new Option('--encoding <name>', `encoding of ${what} if it has no byte order mark; default: utf-8`).argParser(
+    parseEncoding,
+  );
+
 /** The option that chooses one of the backups that a member takes by itself. */
 export const atOption = (what = 'read'): Option =>
   new Option('--at <time>', `${what} the member's last backup before this time, such as "2 hours ago", or with this id`)
@@ -103,6 +110,7 @@ export function placeCommand(
         : 'one or more keys; - reads them from standard input, one per line; put -- before a key named -',
     )
     .option('-f, --field <name>', "a field of the key's map; repeat for nested maps", collect);
+  if (keys !== '<key>') command.addOption(encodingOption());
   return types.length === 0
     ? command
     : command.addOption(new Option('-t, --type <type>', 'the data type').choices(types));

@@ -5,6 +5,7 @@ import type { GetOptions, PlaceOptions } from '../commands/data.ts';
 import type { DeleteOptions, WriteOptions } from '../commands/write.ts';
 import {
   atOption,
+  encodingOption,
   examples,
   FLAGS,
   placeCommand,
@@ -39,7 +40,8 @@ TypeMismatch, unless the key already holds both.`,
   const valued = (name: string, description: string): Command =>
     withW(placeCommand(lists, name, description))
       .option('--ttl <duration>', 'expire the items after this time: 500ms, 30s, 10m, 2h or 7d', parseDuration)
-      .option('--string', 'treat the values as strings, even if they are valid JSON');
+      .option('--string', 'treat the values as strings, even if they are valid JSON')
+      .addOption(encodingOption());
 
   valued('push', 'Append items to a list.')
     .argument('<values...>', 'JSON values or strings')
@@ -89,6 +91,7 @@ export function defineData(program: Command): void {
     .option('--all-versions', 'print all concurrent values with their writer and time, the winner first')
     .option('--has <element>', 'print whether the set contains this element; exit code 1 if it does not')
     .option('--string', 'treat the element as a string, even if it is valid JSON')
+    .addOption(encodingOption())
     .addHelpText(
       'after',
       `
@@ -117,6 +120,7 @@ With --type, they read as false, 0 and empty.`,
     .argument('<value>', 'a JSON value or a string; - reads standard input')
     .option('--ttl <duration>', 'expire the value after this time: 500ms, 30s, 10m, 2h or 7d', parseDuration)
     .option('--string', 'treat the value as a string, even if it is valid JSON')
+    .addOption(encodingOption())
     .option('--merge', 'with --type map: keep the fields that the object does not name; default: delete them')
     .addHelpText(
       'after',
@@ -175,6 +179,7 @@ type and its time to live, unless you pass --string or --ttl.`,
     .argument('<elements...>', 'JSON values or strings')
     .option('--ttl <duration>', 'expire the elements after this time: 500ms, 30s, 10m, 2h or 7d', parseDuration)
     .option('--string', 'treat the elements as strings, even if they are valid JSON')
+    .addOption(encodingOption())
     .addHelpText(
       'after',
       `${VALUES}\n${examples(
@@ -190,6 +195,7 @@ type and its time to live, unless you pass --string or --ttl.`,
   withW(placeCommand(program, 'remove', 'Remove elements from a set.', SETS))
     .argument('<elements...>', 'JSON values or strings')
     .option('--string', 'treat the elements as strings, even if they are valid JSON')
+    .addOption(encodingOption())
     .addHelpText('after', examples('hearsay remove tags milk', 'hearsay remove primes 2 3'))
     .action(async (key: string, elements: string[], options: WriteOptions) =>
       (await write()).changeSet('remove', key, elements, options),

@@ -9,7 +9,15 @@ import type { ExportOptions } from '../commands/export.ts';
 import type { ImportOptions } from '../commands/import.ts';
 import type { VerifyOptions } from '../commands/verify.ts';
 import type { NodeOptions } from '../access/source.ts';
-import { atOption, examples, listingCommand, nodeCommand, readOnlyCommand, withSpace } from './common.ts';
+import {
+  atOption,
+  encodingOption,
+  examples,
+  listingCommand,
+  nodeCommand,
+  readOnlyCommand,
+  withSpace,
+} from './common.ts';
 import { defineRestore } from './restore.ts';
 
 export function defineMaintenance(program: Command): void {
@@ -175,7 +183,7 @@ file is kept as FILE.earlier.`,
     .option('--allow-double-prefix', 'add --prefix although the keys already begin with it')
     .option('--dry-run', 'check the file and show its first rows; needs a node only with --collection')
     .addOption(new Option('--format <format>', 'default: detected').choices(['csv', 'json', 'jsonl', 'export']))
-    .option('--encoding <name>', 'such as windows-1250; default: detected')
+    .addOption(encodingOption('the file'))
     .option('--delimiter <character>', 'CSV: one character, or "tab"; default: detected')
     .option(
       '--header-line <line>',
@@ -227,12 +235,14 @@ file is kept as FILE.earlier.`,
 A counter is set exactly to the exported value, by a change of at most 2^58. To
 load a backup, use restore instead.
 
-An export may be UTF-8 or UTF-16, with or without a byte-order mark, with any
-line endings and with empty lines. Other encodings, such as Windows-1252, are
-rejected with InvalidText. Numbers that JSON would change are also rejected
-(docs/reference/VALUES.md). A file is checked for both before anything is
-written, and a pipe is checked as it is read. Any other invalid line stops the
-import, which then prints the --skip value to resume with.`,
+Text is UTF-8, or UTF-16 with a byte order mark. Anything else, such as
+Windows-1252, needs --encoding, and is otherwise rejected with InvalidText.
+
+An export may have any line endings and empty lines. Numbers that JSON would
+change are rejected (docs/reference/VALUES.md). A file is checked for those and
+for its encoding before anything is written, and a pipe is checked as it is
+read. Any other invalid line stops the import, which then prints the --skip
+value to resume with.`,
     )
     .addHelpText(
       'after',

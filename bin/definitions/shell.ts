@@ -2,7 +2,7 @@
 import type { Command } from 'commander';
 import type { ShellOptions } from '../commands/shell.ts';
 import type { CreateProgram } from '../shell/runner.ts';
-import { addressCommand, examples, withDir, withSpace } from './common.ts';
+import { addressCommand, encodingOption, examples, withDir, withSpace } from './common.ts';
 
 export function defineShell(program: Command, create: CreateProgram): void {
   withSpace(
@@ -11,6 +11,7 @@ export function defineShell(program: Command, create: CreateProgram): void {
     ),
   )
     .option('--keep-going', 'in a script, continue after a command fails')
+    .addOption(encodingOption('a script'))
     .addHelpText(
       'after',
       `

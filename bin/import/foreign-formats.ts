@@ -1,8 +1,6 @@
 /** Recognises files that import does not read by their first bytes, and says how to get their rows as CSV. */
+import { previewOf } from '../input/text.ts';
 import { EXIT, Failure } from '../output/failure.ts';
-
-export const SAVE_AS =
-  'Import reads CSV, TSV and JSON. Unpack the file, or in a spreadsheet choose Save As, CSV UTF-8.';
 
 const WORKBOOK =
   'Open it in a spreadsheet, choose Save As, CSV UTF-8, and import that file. Save each sheet on its own.';
@@ -54,7 +52,7 @@ const START_BYTES = 2_048;
 /** Throws `InvalidText` for a known format. `encoding` is that of the file if it is text. */
 export function checkNotForeign(bytes: Buffer, encoding: string): void {
   const start = bytes.subarray(0, START_BYTES);
-  const text = new TextDecoder(encoding).decode(start).trimStart();
+  const text = previewOf(start, encoding).trimStart();
   // A cell may have HTML too.
   const isMarkup = /^<(?:[?!]|html|table|meta|head|body|rss|OFX|(?:\w+:)?Document\s)/i.test(text);
   const [, what, hint] =

@@ -1,11 +1,8 @@
 /** Opens the input of `hearsay import`, and tells hearsay's own format from others by its first line. */
-import { createReadStream } from 'node:fs';
 import { EXIT, Failure } from '../output/failure.ts';
 import { shellQuote } from '../formats/format.ts';
-import { refuseInputInShell } from '../shell/session.ts';
-import { unreadable } from '../input/text-file.ts';
-import { textLines } from '../input/text.ts';
-import { unicodeOf } from './decode.ts';
+import { readChunks } from '../input/text-file.ts';
+import { encodingOf, previewOf } from '../input/text.ts';
 import { isExportItem } from './json.ts';
 import { isKeyName } from './keys.ts';
 import { FILE_BYTES_MAX, refusal } from './table.ts';
@@ -22,7 +19,7 @@ export interface Input {
 const START_BYTES_MAX = 16 * 2 ** 20;
 
 /** Reads no further than the first line, so that an export in a pipe is imported as it arrives. */
-export async function openInput(file: string): Promise<Input> {
+export async function openInput(file: string, encoding: string | undefined): Promise<Input> {
   const rest = readChunks(file);
   const start: Buffer[] = [];
   let text = '';
@@ -34,7 +31,7 @@ export async function openInput(file: string): Promise<Input> {
     if (!isEnd && !next.value?.includes(0x0a) && !next.value?.includes(0x0d)) continue;
     const all = Buffer.concat(start);
     checkBackup(file, all);
-    text = new TextDecoder(unicodeOf(all)).decode(all).replace(/[\0\u001a]/g, ' ');
+    text = previewOf(all, encodingOf(all, encoding)).replace(/[\0\u001a]/g, ' ');
   }
   return {
     kind: kindOf(text.trim()),
@@ -46,15 +43,6 @@ export async function openInput(file: string): Promise<Input> {
   };
 }
 
-async function* readChunks(file: string): AsyncGenerator<Buffer, void> {
-  if (file === '-') refuseInputInShell();
-  try {
-    yield* file === '-' ? process.stdin : createReadStream(file, { highWaterMark: 2 ** 20 });
-  } catch (error) {
-    throw unreadable(file, error);
-  }
-}
-
 /** The first line of a backup, as src/runtime/backup/format.ts writes it. */
 const BACKUP_START = /^hearsay backup \d+\n/;
 
@@ -64,23 +52,6 @@ function checkBackup(file: string, bytes: Buffer): void {
   throw new Failure(EXIT.failed, 'InvalidText', `${name} is a backup, not an export.`, {
     hint: `Restore it into a new data directory: hearsay restore ${argument} --dir DIR`,
   });
-}
-
-/** Yields the lines of an export in batches. Throws `FileUnreadable` or `InvalidText`. */
-export async function* linesOf(
-  file: string,
-  chunks: AsyncIterable<Buffer> = readChunks(file),
-): AsyncGenerator<readonly string[], void> {
-  try {
-    yield* textLines(chunks, true);
-  } catch (cause) {
-    const { code, message } = cause as Failure;
-    if (code !== 'InvalidText') throw cause;
-    throw new Failure(EXIT.failed, code, `Cannot decode ${file === '-' ? 'standard input' : file}. ${message}`, {
-      hint: 'Save it as UTF-8. To convert a file from an older Windows program: iconv -f WINDOWS-1252 -t UTF-8 FILE',
-      cause,
-    });
-  }
 }
 
 function kindOf(text: string): Input['kind'] {

@@ -25,7 +25,7 @@ export type CheckedTable = Table & Checked & { readonly encoding: string };
 
 /** Decodes, parses and checks a whole file. Throws `InvalidText` or `InvalidItem`. */
 export function readTable(file: string, bytes: Buffer, options: TableOptions): CheckedTable {
-  const { text, encoding, warning } = decodeFile(bytes, options.encoding);
+  const { text, encoding } = decodeFile(bytes, options.encoding);
   const { delimiter, headerLine, lastLine, allowShortRows, lastRow, totals, decimal, text: texts, number } = options;
   const hasCsvOption =
     (delimiter ?? headerLine ?? lastLine ?? allowShortRows ?? lastRow ?? totals ?? decimal ?? texts ?? number) !==
@@ -40,7 +40,7 @@ export function readTable(file: string, bytes: Buffer, options: TableOptions): C
   const table = withAmounts(read, options);
   const checked = checkRows(table, options.prefix ?? '');
   checkPrefix(table.rows(), options);
-  const warnings = [...(warning === undefined ? [] : [warning]), ...(table.warnings ?? []), ...checked.warnings];
+  const warnings = [...(table.warnings ?? []), ...checked.warnings];
   return { ...table, ...checked, encoding, warnings };
 }
 

@@ -34,17 +34,27 @@ const LEVEL = /^(one|two|three|quorum|all|[1-9]\d*)$/;
 /** Matches a single number in any notation: 12, 007, 1.10, 1234e5. */
 const NUMERIC = /^\s*[-+]?\.?\d[\d.]*(e[-+]?\d+)?\s*$/i;
 
+export interface ValueOptions {
+  readonly string?: boolean;
+  /** That of standard input. */
+  readonly encoding?: string;
+}
+
 /**
  * Parses `text` as JSON if it is valid JSON, and otherwise returns it as a string. `-` reads standard input. With
- * `isText`, the result is always a string.
+ * `string`, the result is always a string.
  *
  * A value reads back as it was typed, so a number that JSON would reformat (1.10, 1234e5) becomes a string. A number
  * that a double cannot represent is ambiguous and is rejected. Whitespace around a piped number is trimmed unless
- * `isText` is set. Other piped text is kept unchanged, including its final line ending.
+ * `string` is set. Other piped text is kept unchanged, including its final line ending.
  */
-export function parseValue(text: string, isText: boolean, input = text === '-' ? readInput(isText) : text): Json {
+export function parseValue(
+  text: string,
+  options: ValueOptions,
+  input = text === '-' ? readInput(options) : text,
+): Json {
   const isPiped = text === '-';
-  if (isText) return input;
+  if (options.string) return input;
   const source = isPiped && NUMERIC.test(input) ? input.trim() : input;
   let value: Json;
   try {
@@ -99,29 +109,20 @@ function numberFailure({ facts: { number, isWhole } }: RefusedNumber): Failure {
   return usageFailure(text, `Store it ${bigint}as a string with --string.`);
 }
 
-/** Reads all of standard input. Rejects invalid text, because decoding it would change the bytes. */
-export function readInput(isText: boolean): string {
+/** Reads all of standard input. A value may have NULs, but only `--encoding utf-8` makes it certain that they are meant. */
+export function readInput({ encoding }: ValueOptions): string {
   refuseInputInShell();
   const bytes = readFileSync(0);
-  const isMarked = /^(fffe|feff)/.test(bytes.toString('hex', 0, 2));
-  let text: string;
   try {
-    text = decodeText(bytes, isMarked ? undefined : 'utf-8');
+    return decodeText(bytes, encoding, encoding === 'utf-8' ? null : undefined);
   } catch (error) {
+    const { message, hint } = error as Failure;
     throw usageFailure(
-      `Cannot decode standard input. ${(error as Error).message}`,
-      `Save it as UTF-8. To convert a file from an older Windows program: iconv -f WINDOWS-1252 -t UTF-8 FILE. To store binary data, use {"$bytes":"…"} with base64: base64 -w0 FILE | sed 's/.*/{"$bytes":"&"}/'`,
+      `Cannot decode standard input. ${message}`,
+      `${hint} To keep NULs, use --encoding utf-8. To store binary data, use {"$bytes":"…"} with base64: base64 -w0 FILE | sed 's/.*/{"$bytes":"&"}/'`,
     );
   }
-  if (isText || !HAS_ZEROS_BETWEEN.test(text)) return text;
-  throw usageFailure(
-    'Standard input looks like UTF-16 without a byte-order mark: every second byte is zero.',
-    'Save it as UTF-8, or add --string to keep the zero bytes.',
-  );
 }
-
-/** Matches text in which every second character is NUL, which is almost certainly UTF-16. */
-const HAS_ZEROS_BETWEEN = /^(?:(?:[^\0]\0){2,}|(?:\0[^\0]){2,})$/;
 
 /** Converts a duration such as `30s`, `10m` or `1.5h` to milliseconds. A month has 30 days, and a year 365. */
 export function parseDuration(text: string): number {

@@ -34,6 +34,6 @@ function quotedText(line: string): string | undefined {
 }
 
 /** Yields the keys on standard input in batches, one key per line. Skips empty lines. */
-export async function* keysFromInput(): AsyncGenerator<readonly string[], void> {
-  for await (const lines of readLines('-')) yield lines.filter((line) => line !== '').map(keyOfLine);
+export async function* keysFromInput(encoding: string | undefined): AsyncGenerator<readonly string[], void> {
+  for await (const lines of readLines('-', { encoding })) yield lines.filter((line) => line !== '').map(keyOfLine);
 }

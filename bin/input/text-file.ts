@@ -1,13 +1,13 @@
-/** Reads text from files and pipes. `-` is standard input. Input that cannot be decoded is rejected with a hint. */
+/** Reads text from files and pipes. `-` is standard input. Errors name the file. */
 import { createReadStream, readFileSync } from 'node:fs';
 import { EXIT, Failure } from '../output/failure.ts';
 import { refuseInputInShell } from '../shell/session.ts';
 import { decodeText, textLines } from './text.ts';
 
 /** Larger than the default chunk size, because a line can be 1 MiB long. */
-const PIECE_BYTES = 2 ** 20;
+const CHUNK_BYTES = 2 ** 20;
 
-/** Reads a whole small file. Throws `FileUnreadable` or `InvalidText`. */
+/** Reads a small file that hearsay has written, such as a token. Throws `FileUnreadable` or `InvalidText`. */
 export function readText(file: string): string {
   let bytes: Uint8Array;
   try {
@@ -18,31 +18,46 @@ export function readText(file: string): string {
   try {
     return decodeText(bytes);
   } catch (error) {
-    throw notText(error, file);
+    throw notText(error, file, 'Save it as UTF-8. --encoding applies only to data, not to this file.');
   }
 }
 
-/** Yields the lines of a file of any size, in batches. Throws `FileUnreadable` or `InvalidText`. */
-export async function* readLines(file: string): AsyncGenerator<readonly string[], void> {
+/** Throws `FileUnreadable`. */
+export async function* readChunks(file: string): AsyncGenerator<Buffer, void> {
   if (file === '-') refuseInputInShell();
-  const input = file === '-' ? process.stdin : createReadStream(file, { highWaterMark: PIECE_BYTES });
   try {
-    yield* textLines(input as AsyncIterable<Buffer>);
+    yield* file === '-' ? process.stdin : createReadStream(file, { highWaterMark: CHUNK_BYTES });
   } catch (error) {
-    throw (error as { syscall?: unknown }).syscall === undefined ? notText(error, file) : unreadable(file, error);
+    throw unreadable(file, error);
+  }
+}
+
+export interface Lines {
+  readonly encoding?: string | undefined;
+  /** See `textLines`. */
+  readonly mayBeCut?: boolean;
+  /** The contents, if the file is already open. */
+  readonly chunks?: AsyncIterable<Buffer> | undefined;
+}
+
+/** Yields the lines of a file of any size, in batches. Throws `FileUnreadable` or `InvalidText`. */
+export async function* readLines(
+  file: string,
+  { encoding, mayBeCut, chunks = readChunks(file) }: Lines,
+): AsyncGenerator<readonly string[], void> {
+  try {
+    yield* textLines(chunks, mayBeCut, encoding);
+  } catch (error) {
+    throw notText(error, file);
   }
 }
 
 export const unreadable = (file: string, cause: unknown): Failure =>
   new Failure(EXIT.failed, 'FileUnreadable', `Cannot read ${file} (${(cause as Error).message}).`, { cause });
 
-/** Adds the file name and a hint to an `InvalidText` error that has none. Returns other errors unchanged. */
-function notText(error: unknown, file: string): unknown {
-  const { code, message, hint } = error as { code?: unknown; message: string; hint?: string };
-  if (code !== 'InvalidText' || hint !== undefined) return error;
-  const where = file === '-' ? 'standard input' : file;
-  return new Failure(EXIT.failed, 'InvalidText', `Cannot decode ${where}. ${message}`, {
-    hint: 'Save it as UTF-8. To convert a file from an older Windows program: iconv -f WINDOWS-1252 -t UTF-8 FILE',
-    cause: error,
-  });
+/** Adds the file name to an `InvalidText` error. Returns other errors unchanged. */
+function notText(error: unknown, file: string, hint = (error as Failure).hint): unknown {
+  if (!(error instanceof Failure) || error.code !== 'InvalidText') return error;
+  const text = `Cannot decode ${file === '-' ? 'standard input' : file}. ${error.message}`;
+  return new Failure(EXIT.failed, error.code, text, { ...(hint !== undefined && { hint }), cause: error });
 }

@@ -1,141 +1,118 @@
 /**
- * The text decoder for all files and pipes.
+ * Turns the bytes of files and pipes into text. Nothing is guessed: a byte order mark decides, then `--encoding`, and
+ * otherwise the text is UTF-8. Node's own decoder is not used, because it reads Windows-1252 as Latin-1.
  *
- * Most programs write UTF-8, with or without a byte-order mark (BOM). PowerShell's `>` and Notepad's "Unicode" write
- * UTF-16 with a BOM. UTF-16 without a BOM is recognised by the zero byte in its first character: the input (JSON,
- * tokens) starts with an ASCII character and contains no NULs. Other encodings, such as Windows-1252, have no BOM and
- * cannot be told apart. They are rejected, because a wrong guess would overwrite a good value with one that has `�` in
- * place of a letter.
+ * Invalid bytes are refused, because a value with `�` in place of a letter would overwrite a good one. NULs are refused
+ * too, because UTF-16 without a mark is often valid UTF-8 with a NUL beside each letter.
  */
+import { getBOMEncoding, normalizeEncoding, TextDecoder } from '@exodus/bytes/encoding.js';
+import { InvalidArgumentError } from 'commander';
 import { EXIT, Failure } from '../output/failure.ts';
 
-export type TextEncoding = 'utf-8' | 'utf-16le' | 'utf-16be';
-
-const LF = 0x0a;
-const CR = 0x0d;
-
 /** The maximum line length. The largest value fits even if every character is escaped. */
-const LINE_BYTES_MAX = 16 * 2 ** 20;
+const LINE_CHARS_MAX = 16 * 2 ** 20;
 
-/** Detects the encoding from the first two bytes. */
-export function encodingOf([first, second]: Uint8Array): TextEncoding {
-  if ((first === 0xff && second === 0xfe) || (first !== 0 && second === 0)) return 'utf-16le';
-  if ((first === 0xfe && second === 0xff) || (first === 0 && second !== undefined && second !== 0)) return 'utf-16be';
-  return 'utf-8';
+const MARK_BYTES_MAX = 3;
+
+const ANY_NUL = /\0/;
+/** A power failure leaves NULs at the end of a file, and another file may be appended to that. */
+const NUL_BEFORE_TEXT = /\0[^\s\0\u001a]/;
+
+const HINT = 'Name the encoding, such as --encoding windows-1252 or --encoding utf-16le, or save the text as UTF-8.';
+
+/** Parses the value of `--encoding`. */
+export function parseEncoding(label: string): string {
+  const encoding = normalizeEncoding(label);
+  // The standard gives this name to encodings that it does not support.
+  if (encoding !== null && encoding !== 'replacement') return encoding;
+  throw new InvalidArgumentError('It must be the name of an encoding, such as windows-1252, utf-16le or shift_jis.');
 }
 
-/**
- * Decodes the text and strips its BOM. Throws `InvalidText` with the line number. If `bytes` is part of a longer text,
- * `linesBefore` is the number of lines that precede it.
- */
-export function decodeText(bytes: Uint8Array, encoding: TextEncoding = encodingOf(bytes), linesBefore = 0): string {
+/** Returns the encoding of a text that begins with `start`. `named` is the value of `--encoding`. */
+export const encodingOf = (start: Uint8Array, named = 'utf-8'): string => getBOMEncoding(start) ?? named;
+
+/** Replaces invalid bytes with `�`. The result serves to recognise a format or to find a fault, and is never stored. */
+export const previewOf = (bytes: Uint8Array, encoding: string): string => new TextDecoder(encoding).decode(bytes);
+
+/** Decodes a whole text, without its mark. Throws `InvalidText` for invalid bytes, and for a match of `refusedNul`. */
+export function decodeText(bytes: Uint8Array, named?: string, refusedNul: RegExp | null = ANY_NUL): string {
+  const encoding = encodingOf(bytes, named);
+  let text: string;
   try {
-    return decode(bytes, encoding);
-  } catch (cause) {
-    const line = linesBefore + lineOfFault(bytes, encoding);
-    throw invalid(line, `is not valid ${encoding.slice(0, 6).toUpperCase()}`, cause);
+    text = new TextDecoder(encoding, { fatal: true }).decode(bytes);
+  } catch {
+    throw undecodable(previewOf(bytes, encoding), encoding, refusedNul);
   }
-}
-
-const decode = (bytes: Uint8Array, encoding: TextEncoding): string =>
-  new TextDecoder(encoding, { fatal: true }).decode(bytes);
-
-const invalid = (line: number, what: string, cause?: unknown): Failure =>
-  new Failure(EXIT.failed, 'InvalidText', `Line ${line} ${what}.`, { cause });
-
-function lineOfFault(bytes: Uint8Array, encoding: TextEncoding): number {
-  let line = 1;
-  for (let at = 0; at < bytes.length; line++) {
-    const end = endOfLine(bytes, encoding, at);
-    try {
-      decode(bytes.subarray(at, end), encoding);
-    } catch {
-      return line;
-    }
-    at = end;
-  }
-  return line;
+  checkNul(text, refusedNul);
+  return text;
 }
 
 /**
  * Yields the lines of a chunked text in batches, without their line endings (LF, CR LF or CR). It holds only one chunk,
- * or the longest line, in memory. With `mayBeCut`, an incomplete character at the end is dropped. Throws `InvalidText`
- * after it has yielded the earlier batches.
+ * or the longest line, in memory. With `mayBeCut`, an incomplete last character is dropped, and NULs may end a line.
+ * Throws `InvalidText` after it has yielded the earlier batches.
  */
 export async function* textLines(
   chunks: AsyncIterable<Uint8Array>,
   mayBeCut = false,
+  named?: string,
 ): AsyncGenerator<readonly string[], void> {
-  let encoding: TextEncoding | undefined;
-  let pending: Uint8Array = new Uint8Array();
+  const refusedNul = mayBeCut ? NUL_BEFORE_TEXT : ANY_NUL;
+  let decoder: InstanceType<typeof TextDecoder> | undefined;
+  let rest = '';
   let count = 0;
-  for await (const chunk of chunks) {
-    pending = joined(pending, chunk);
-    if (pending.length < 2) continue;
-    encoding ??= encodingOf(pending);
-    const end = endOfLines(pending, encoding);
-    if (end > 0) {
-      const lines = linesIn(decodeText(pending.subarray(0, end), encoding, count));
-      count += lines.length;
-      yield lines;
+  const decoded = (bytes: Uint8Array, stream: boolean): string => {
+    decoder ??= new TextDecoder(encodingOf(bytes, named), { fatal: true });
+    try {
+      return decoder.decode(bytes, { stream });
+    } catch {
+      // The chunk may begin with the end of a valid character.
+      const preview = previewOf(bytes, decoder.encoding).replace(/^\ufffd+/, '');
+      throw undecodable(rest + preview, decoder.encoding, refusedNul, count);
     }
-    pending = pending.subarray(end);
-    if (pending.length > LINE_BYTES_MAX) throw invalid(count + 1, `is longer than ${LINE_BYTES_MAX} bytes`);
+  };
+  for await (const chunk of withWholeMark(chunks)) {
+    const text = rest + decoded(chunk, true);
+    checkNul(text, refusedNul, count);
+    // A final CR may be half of a CR LF.
+    const lines = text.split(/\r\n|\n|\r(?!$)/);
+    rest = lines.pop() as string;
+    count += lines.length;
+    if (lines.length > 0) yield lines;
+    if (rest.length > LINE_CHARS_MAX)
+      throw new Failure(EXIT.failed, 'InvalidText', `Line ${count + 1} is longer than ${LINE_CHARS_MAX} characters.`);
   }
-  if (pending.length > 0)
-    yield linesIn((mayBeCut ? lastText : decodeText)(pending, encoding ?? encodingOf(pending), count));
+  if (!mayBeCut) rest += decoded(new Uint8Array(), false);
+  if (rest !== '') yield [rest.replace(/\r$/, '')];
 }
 
-/** Drops an incomplete final character, which indicates truncation rather than a different encoding. */
-function lastText(bytes: Uint8Array, encoding: TextEncoding, linesBefore: number): string {
-  try {
-    return new TextDecoder(encoding, { fatal: true }).decode(bytes, { stream: true });
-  } catch {
-    return decodeText(bytes, encoding, linesBefore);
+/** Joins the first chunks, because a pipe may split a byte order mark. */
+async function* withWholeMark(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void> {
+  let start: Uint8Array | undefined = new Uint8Array();
+  for await (const chunk of chunks) {
+    const bytes: Uint8Array = start === undefined ? chunk : Buffer.concat([start, chunk]);
+    start = start !== undefined && bytes.length < MARK_BYTES_MAX ? bytes : undefined;
+    if (start === undefined) yield bytes;
   }
+  if (start !== undefined) yield start;
 }
 
-function linesIn(text: string): string[] {
-  const lines = text.split(/\r\n|\n|\r/);
-  // The final line ending does not start another line.
-  if (lines.at(-1) === '') lines.pop();
-  return lines;
+function checkNul(text: string, refusedNul: RegExp | null, linesBefore = 0): void {
+  const at = refusedNul === null ? -1 : text.search(refusedNul);
+  if (at < 0) return;
+  const what = 'has a NUL character, so the input is binary, UTF-32, or UTF-16 without a byte order mark';
+  throw invalid(text.slice(0, at), linesBefore, what);
 }
 
-function joined(first: Uint8Array, second: Uint8Array): Uint8Array {
-  if (first.length === 0) return second;
-  const bytes = new Uint8Array(first.length + second.length);
-  bytes.set(first);
-  bytes.set(second, first.length);
-  return bytes;
+/** NULs take precedence: they tell more about the cause. */
+function undecodable(preview: string, encoding: string, refusedNul: RegExp | null, linesBefore = 0): Failure {
+  checkNul(preview, refusedNul, linesBefore);
+  const at = Math.max(0, preview.indexOf('\ufffd'));
+  return invalid(preview.slice(0, at), linesBefore, `is not valid ${encoding.toUpperCase()}`);
 }
 
-/** Returns the offset after the first line ending at or after `at`. */
-function endOfLine(bytes: Uint8Array, encoding: TextEncoding, at: number): number {
-  const size = sizeOf(encoding);
-  for (let i = at; i < bytes.length; i += size) {
-    const unit = unitAt(bytes, encoding, i);
-    if (unit === LF || (unit === CR && unitAt(bytes, encoding, i + size) !== LF)) return i + size;
-  }
-  return bytes.length;
-}
-
-/** Returns the offset after the last line ending, or 0 if there is none. A trailing CR may be half of a CR LF. */
-function endOfLines(bytes: Uint8Array, encoding: TextEncoding): number {
-  const size = sizeOf(encoding);
-  const last = bytes.length - (bytes.length % size) - size;
-  for (let i = last; i >= 0; i -= size) {
-    const unit = unitAt(bytes, encoding, i);
-    if (unit === LF || (unit === CR && i < last)) return i + size;
-  }
-  return 0;
-}
-
-const sizeOf = (encoding: TextEncoding): number => (encoding === 'utf-8' ? 1 : 2);
-
-/** Returns the code unit at `at`. In UTF-8, no byte of a multi-byte character is below 0x80, so none is CR or LF. */
-function unitAt(bytes: Uint8Array, encoding: TextEncoding, at: number): number | undefined {
-  if (encoding === 'utf-8') return bytes[at];
-  const [low = 0, high = 0] = encoding === 'utf-16le' ? [bytes[at], bytes[at + 1]] : [bytes[at + 1], bytes[at]];
-  return low | (high << 8);
+/** `before` is the text that precedes the fault. */
+function invalid(before: string, linesBefore: number, what: string): Failure {
+  const line = linesBefore + before.split(/\r\n|\n|\r/).length;
+  return new Failure(EXIT.failed, 'InvalidText', `Line ${line} ${what}.`, { hint: HINT });
 }

@@ -562,7 +562,7 @@ export type ErrorCode =
   // Command line
   /** The arguments are invalid. The exit code is 2. Remedy: See `--help`. */
   | 'Usage'
-  /** A file is binary or in an unknown encoding. Remedy: Convert it. */
+  /** A file is binary, or not valid in its encoding, by default UTF-8. Remedy: Pass `--encoding`, or save it as UTF-8. */
   | 'InvalidText'
   /** Writing to standard output or a file failed. Remedy: Check the destination. */
   | 'OutputFailed'

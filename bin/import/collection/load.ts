@@ -34,7 +34,7 @@ export async function importCollection(file: string, name: string, options: Coll
       '--collection cannot be combined with --prefix, --stock, --counter, --skip or --format export.',
       'The schema has the types. A prefix is part of the name, as in --collection user:7/tasks',
     );
-  const bytes = await readAll(await openInput(file));
+  const bytes = await readAll(await openInput(file, options.encoding));
   await using source = await sourceOf(options);
   const { columns = [] } = await postRows(source, name, [], { isDryRun: true });
   const table = readRows(file, bytes, name, columns, await readLookups(source, columns, options), options);
@@ -81,7 +81,7 @@ function readRows(
   lookups: readonly Lookup[],
   options: ValueOptions,
 ): CheckedTable {
-  const { text, encoding, warning } = decodeFile(bytes, options.encoding);
+  const { text, encoding } = decodeFile(bytes, options.encoding);
   if (/^\{"export":\d+,"createdMs"/.test(text)) throw rawExport();
   const table = collectionTable(
     text,
@@ -92,11 +92,7 @@ function readRows(
   const rows = withIds(table, lookups, options);
   const checked = checkRows({ ...table, rows }, `${name}/`);
   const given = new Set(table.detected.columns?.map((column) => column.name));
-  const warnings = [
-    ...(warning === undefined ? [] : [warning]),
-    ...(table.warnings ?? []),
-    ...codeWarnings(columns, given),
-  ];
+  const warnings = [...(table.warnings ?? []), ...codeWarnings(columns, given)];
   return { ...table, rows, ...checked, encoding, warnings };
 }
 

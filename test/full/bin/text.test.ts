@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { readText } from '../../../bin/input/text-file.ts';
-import { decodeText, encodingOf, textLines } from '../../../bin/input/text.ts';
+import { decodeText, textLines } from '../../../bin/input/text.ts';
 import { asciiOf } from '../../../src/platform/system/ascii.ts';
 import { afterEachTidy, temporaryDir } from '../../support/stores.ts';
 
@@ -12,22 +12,27 @@ afterEachTidy();
 
 const swapped = (bytes: Buffer): Buffer => Buffer.from(bytes).swap16();
 
-const SAVED: Readonly<Record<string, (text: string) => Buffer>> = {
+type Save = (text: string) => Buffer;
+
+const SAVED: Readonly<Record<string, Save>> = {
   'UTF-8': (text) => Buffer.from(text),
   'UTF-8 with a mark': (text) => Buffer.from(`\ufeff${text}`),
-  'UTF-16, little end first': (text) => Buffer.from(text, 'utf16le'),
-  'UTF-16, little end first, with a mark': (text) => Buffer.from(`\ufeff${text}`, 'utf16le'),
-  'UTF-16, big end first': (text) => swapped(Buffer.from(text, 'utf16le')),
-  'UTF-16, big end first, with a mark': (text) => swapped(Buffer.from(`\ufeff${text}`, 'utf16le')),
+  'UTF-16LE with a mark': (text) => Buffer.from(`\ufeff${text}`, 'utf16le'),
+  'UTF-16BE with a mark': (text) => swapped(Buffer.from(`\ufeff${text}`, 'utf16le')),
+};
+
+const UNMARKED: Readonly<Record<string, Save>> = {
+  'utf-16le': (text) => Buffer.from(text, 'utf16le'),
+  'utf-16be': (text) => swapped(Buffer.from(text, 'utf16le')),
 };
 
 async function* piecesOf(bytes: Uint8Array, size: number): AsyncGenerator<Uint8Array> {
   for (let at = 0; at < bytes.length; at += size) yield bytes.subarray(at, at + size);
 }
 
-async function linesOf(bytes: Uint8Array, size: number): Promise<string[]> {
+async function linesOf(bytes: Uint8Array, size: number, encoding?: string): Promise<string[]> {
   const lines: string[] = [];
-  for await (const some of textLines(piecesOf(bytes, size))) lines.push(...some);
+  for await (const some of textLines(piecesOf(bytes, size), false, encoding)) lines.push(...some);
   return lines;
 }
 
@@ -51,17 +56,41 @@ test.each(Object.entries(SAVED))('%s is decoded correctly', async (_, save) => {
 
 test('Windows-1252 is refused with its line number, however the input is split', async () => {
   const bytes = Buffer.from('first\r\nsecond\r\nZürich\r\n', 'latin1');
-  expect(encodingOf(bytes)).toBe('utf-8');
   expect(() => decodeText(bytes)).toThrow('Line 3 is not valid UTF-8.');
-  for (const size of [1, 7, 100])
+  for (let size = 1; size <= bytes.length; size++)
     await expect(linesOf(bytes, size)).rejects.toMatchObject({
       code: 'InvalidText',
       message: 'Line 3 is not valid UTF-8.',
     });
 });
 
+test.each(Object.entries(UNMARKED))('unmarked %s is refused unless it is named', async (encoding, save) => {
+  const refusal = { message: expect.stringContaining('UTF-16'), hint: expect.stringContaining('--encoding') };
+  for (const text of ['a', 'tea', 'Zürich']) {
+    const bytes = save(`${text}\n`);
+    for (const wrong of [undefined, 'windows-1252']) {
+      expect(() => decodeText(bytes, wrong)).toThrow(expect.objectContaining(refusal));
+      await expect(linesOf(bytes, 100, wrong)).rejects.toMatchObject(refusal);
+    }
+    expect(await linesOf(bytes, 1, encoding)).toEqual([text]);
+  }
+});
+
+test.each([
+  ['windows-1252', [0x80, 0x93, 0xfc], '€“ü'],
+  ['shift_jis', [0x96, 0xbc, 0x95, 0xeb], '名簿'],
+])('%s is decoded if it is named', async (encoding, bytes, text) => {
+  expect(decodeText(Uint8Array.from(bytes), encoding)).toBe(text);
+  expect(await linesOf(Uint8Array.from(bytes), 1, encoding)).toEqual([text]);
+});
+
+test.each(Object.entries(SAVED).slice(1))('%s overrides the named encoding', async (_, save) => {
+  expect(decodeText(save('€'), 'windows-1252')).toBe('€');
+  expect(await linesOf(save('€'), 1, 'windows-1252')).toEqual(['€']);
+});
+
 test('a truncated character is refused', async () => {
-  for (const bytes of [Buffer.from('a\n€').subarray(0, -1), Buffer.from('a\nb', 'utf16le').subarray(0, -1)])
+  for (const bytes of [Buffer.from('a\n€').subarray(0, -1), Buffer.from('\ufeffa\nb', 'utf16le').subarray(0, -1)])
     await expect(linesOf(bytes, 2)).rejects.toMatchObject({ message: expect.stringContaining('Line 2 ') });
 });
 
@@ -75,7 +104,7 @@ test('an endless line is refused before it fills the memory', async () => {
 });
 
 test('keys and certificates are read in any encoding, and with surrounding text', () => {
-  for (const save of Object.values(SAVED)) expect(asciiOf(save('hk1_x\r\n'))).toBe('hk1_x\r\n');
+  for (const save of Object.values({ ...SAVED, ...UNMARKED })) expect(asciiOf(save('hk1_x\r\n'))).toBe('hk1_x\r\n');
   expect(asciiOf(Buffer.from('Zürich\n-----BEGIN', 'latin1'))).toContain('\n-----BEGIN');
 });
 

@@ -35,7 +35,7 @@ describe('--make-ids', () => {
 
   test.each<[string, string | Buffer, TableOptions?]>([
     ['semicolons and decimal commas', 'Date;Payee;Amount\r\n04.01.2027;"Café";-4,50\r\n'],
-    ['Windows-1252', Buffer.from(HEADER + TEA, 'latin1')],
+    ['Windows-1252', Buffer.from(HEADER + TEA, 'latin1'), { encoding: 'windows-1252' }],
     ['decomposed letters', (HEADER + TEA).normalize('NFD')],
     ['the zeros that a spreadsheet drops', `${HEADER}4.1.2027, Café ,-4.5\n`],
     ['another order and case of columns', 'AMOUNT,payee,Date\n-4.50,Café,04.01.2027\n'],

@@ -76,9 +76,7 @@ describe('CSV', () => {
     ['a byte order mark and CRLF', `\ufeff${CLEAN.replaceAll('\n', '\r\n')}`],
     ['CR', CLEAN.replaceAll('\n', '\r')],
     ['UTF-16', utf16(`\ufeff${CLEAN}`)],
-    ['UTF-16 without a mark', utf16(CLEAN).swap16()],
-    ['UTF-16 without a mark and a Japanese title', utf16(`名簿\n${CLEAN}`)],
-    ['Windows-1252', Buffer.from(CLEAN.replace('€', '\u0080'), 'latin1')],
+    ['padding', `${CLEAN}\0\0\u001a`],
     ['blank rows', `\n,,,\n${CLEAN.replace('\n8', '\n\n , ,,\n8')},,,\n\u001a`],
     ['a title', `Staff, all sites\nMarch;;;\n\n${CLEAN.replaceAll(',', ';')}`],
     ['empty columns', CLEAN.replace(/(age|31|4\.5)\n/g, '$1,,\n')],
@@ -88,6 +86,15 @@ describe('CSV', () => {
       '007': { id: '007', name: 'Zoë\n€ 5', zip: '01234', age: 31 },
       8: { id: '8', name: 'Bob', zip: '99501', age: -4.5 },
     });
+  });
+
+  test.each<[string, Buffer, RegExp]>([
+    ['utf-16le', utf16(CLEAN), /Line 1 .*UTF-16 without a byte order mark.*--encoding/],
+    ['utf-16be', utf16(CLEAN).swap16(), /Line 1 .*UTF-16 without a byte order mark.*--encoding/],
+    ['windows-1252', Buffer.from(CLEAN.replace('€', '\u0080'), 'latin1'), /Line 2 is not valid UTF-8.*--encoding/],
+  ])('in unmarked %s is refused, and gives the same rows with --encoding', (encoding, content, message) => {
+    expect(refusalOf(content)).toMatch(message);
+    expect(read(content, { encoding })).toEqual(read(CLEAN));
   });
 
   test('a column holds numbers or booleans only if every cell does', () => {

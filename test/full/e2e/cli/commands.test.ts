@@ -133,10 +133,36 @@ describe('commands against a node', () => {
       });
       expect(await output('get', 'piped')).toBe('{"a":"ü"}\n');
     }
-    const unmarked = await run(['set', 'piped', '-', '--url', node.url], { input: Buffer.from('"tea"', 'utf16le') });
-    expect(unmarked).toMatchObject({ code: 2, err: expect.stringContaining('UTF-16') });
     await run(['set', 'piped', '-', '--url', node.url], { input: '1.10\n' });
     expect(await output('get', 'piped')).toBe('1.10\n');
+  });
+
+  test.each([
+    ['windows-1252', 'latin1'],
+    ['utf-16le', 'utf16le'],
+  ] as const)('values, keys and scripts in unmarked %s need --encoding', async (encoding, saved) => {
+    const key = `café ${encoding}`;
+    const steps: [args: string[], text: string, value: string | null][] = [
+      [['set', key, '-', '--string'], 'thé', 'thé\n'],
+      [['del', '-'], `${key}\n`, null],
+      [['shell'], `set '${key}' crème\n`, 'crème\n'],
+    ];
+    for (const [args, text, value] of steps) {
+      const piped = (...flags: string[]) =>
+        run([...args, ...flags, '--url', node.url], { input: Buffer.from(text, saved) });
+      const before = await hearsay('get', key);
+      const refused = await piped();
+      expect(refused.code).not.toBe(0);
+      expect(refused.err).toMatch(/Line 1 .*--encoding/s);
+      expect(await hearsay('get', key)).toMatchObject({ code: before.code, out: before.out });
+      expect(await piped('--encoding', encoding)).toMatchObject({ code: 0 });
+      expect(await hearsay('get', key)).toMatchObject(value === null ? { code: 1 } : { out: value });
+    }
+  });
+
+  test('an unknown encoding is a usage error', async () => {
+    const outcome = await run(['set', 'piped', '-', '--encoding', 'utf-7', '--url', node.url], { input: 'a' });
+    expect(outcome).toMatchObject({ code: 2, err: expect.stringContaining('name of an encoding') });
   });
 
   test('a piped number is trimmed, and other piped text is kept unchanged', async () => {
@@ -150,6 +176,7 @@ describe('commands against a node', () => {
       // As wc prints it on some systems.
       ['      12\n', 12],
       ['007\n', '007\n', '--string'],
+      ['a\0b', 'a\0b', '--encoding', 'utf-8'],
     ];
     for (const [input, value, ...options] of cases) {
       await run(['set', 'piped', '-', ...options, '--url', node.url], { input });
@@ -923,16 +950,16 @@ describe('helper functions', () => {
     [' 12 ', ' 12 '],
     [' {"v": 1} ', { v: 1 }],
   ])('the value %s is %j', (text, value) => {
-    expect(parseValue(text, false)).toEqual(value);
-    expect(parseValue(text, true)).toBe(text);
+    expect(parseValue(text, {})).toEqual(value);
+    expect(parseValue(text, { string: true })).toBe(text);
   });
 
   test.each(['9007199254740993', '1e999', '[-1e999]', '{"a":[1,{"b":9007199254740993}]}'])(
     'the number in %s is refused, because it would be stored inexactly',
     (text) => {
-      expect(() => parseValue(text, false)).toThrow(expect.objectContaining({ code: 'Usage' }));
-      expect(parseValue(JSON.stringify({ text }), false)).toEqual({ text });
-      expect(parseValue(text, true)).toBe(text);
+      expect(() => parseValue(text, {})).toThrow(expect.objectContaining({ code: 'Usage' }));
+      expect(parseValue(JSON.stringify({ text }), {})).toEqual({ text });
+      expect(parseValue(text, { string: true })).toBe(text);
     },
   );
 

@@ -54,6 +54,18 @@ test(
 );
 
 test(
+  'an export in another encoding is imported with --encoding',
+  async () => {
+    const { store, importing } = await node();
+    const bytes = Buffer.from(LINES.join('\n'), 'utf16le');
+    const { out } = await importing(bytes, '--encoding', 'utf-16le', '--json');
+    expect(out).toContain('"isWhole":true');
+    expect(store.register('city').get()).toBe('Zürich');
+  },
+  LONG_MS,
+);
+
+test(
   'an ambiguous encoding, and a number that JSON would change, are refused before anything is written',
   async () => {
     const { store, env, importing } = await node();
@@ -62,6 +74,7 @@ test(
     const large = '{"key":"tweet","type":"register","value":{"id":1541815603606036481}}';
     const cases: [bytes: Buffer, code: string, told: string[]][] = [
       [Buffer.from(LINES.join('\n'), 'latin1'), 'InvalidText', ['Line 2', 'UTF-8']],
+      [Buffer.from(many.join('\n'), 'utf16le'), 'InvalidText', ['Line 1 ', 'UTF-16', '--encoding']],
       [Buffer.from([...many, large].join('\n')), 'InvalidValue', ['Line 1201', '{"$bigint": "1541815603606036481"}']],
       [Buffer.concat([Buffer.from(`${many.join('\n')}\n`), Buffer.of(0xfc)]), 'InvalidText', ['Line 1201']],
     ];

@@ -75,9 +75,9 @@ describe('import', () => {
     expect(file.err + pipe.err).not.toContain('iconv');
   });
 
-  test('suggests iconv for text in another encoding', async () => {
+  test('suggests --encoding for text in another encoding', async () => {
     writeFileSync(join(scratch, 'latin.jsonl'), '{"key":"k","type":"register","value":"café"}\n', 'latin1');
-    expect((await at(['import', 'latin.jsonl'])).err).toMatch(/Line 1 is not valid UTF-8\..*iconv/s);
+    expect((await at(['import', 'latin.jsonl'])).err).toMatch(/Line 1 is not valid UTF-8\..*--encoding/s);
   });
 });
 
