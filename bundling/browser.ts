@@ -2,8 +2,9 @@
  * dist/browser: every entry point of package.json that has a `browser` export. They are one build, so that a page has one copy of each
  * module. An app's bundler reads these files, and a node serves them to pages without a bundler.
  *
- * What `import 'hearsay'` loads at once is in two chunks, because what is compressed together is smaller:
+ * What `import 'hearsay'` loads at once is in few chunks, because what is compressed together is smaller:
  *
+ *     base64    a library of which a bundler cannot drop parts, but only the whole file
  *     shared    what the other entry points need too. A page's bundler drops the unused parts.
  *     store     the rest, which a page that uses only the HTTP client never loads
  */
@@ -27,7 +28,11 @@ function chunksOfStore(graph: ChunkingContext): Map<string, string> {
   };
   const otherEntryPoints = Object.values(entryPoints).filter((id) => id !== STORE);
   const shared = reachedFrom(otherEntryPoints, true);
-  return new Map(Array.from(reachedFrom([STORE], false), (id) => [id, shared.has(id) ? 'shared' : 'store']));
+  const chunkOf = (id: string): string => {
+    if (/@exodus[/\\]bytes/.test(id)) return 'base64';
+    return shared.has(id) ? 'shared' : 'store';
+  };
+  return new Map(Array.from(reachedFrom([STORE], false), (id) => [id, chunkOf(id)]));
 }
 
 let chunks: Map<string, string> | undefined;
@@ -51,7 +56,6 @@ export default defineConfig({
   checks: { moduleLevelDirective: false },
   resolve: {
     alias: {
-      'msgpackr/index-no-eval': pathOf('src/browser/platform/msgpack.ts'),
       '../../platform/telemetry/meter.ts': pathOf('src/browser/platform/meter.ts'),
     },
     // The packages may be links to a directory elsewhere.
@@ -71,7 +75,7 @@ export default defineConfig({
     hashCharacters: 'hex',
     codeSplitting: {
       // A group takes its modules' dependencies along, unless an earlier group has them.
-      groups: ['shared', 'store'].map((name) => ({
+      groups: ['base64', 'shared', 'store'].map((name) => ({
         debugName: name,
         name: (id, graph) => ((chunks ??= chunksOfStore(graph)).get(id) === name ? name : null),
       })),

@@ -6,7 +6,7 @@ const root = new URL('../', import.meta.url);
 const read = (path: string): string => readFileSync(new URL(path, root), 'utf8');
 
 /** The packages in the bundle. Their licences require that their notices are shipped with it. */
-const PACKAGES = ['@noble/ciphers', '@noble/curves', '@noble/hashes', 'htm', 'preact', 'uplot', 'uqr'];
+const PACKAGES = ['@exodus/bytes', '@noble/ciphers', '@noble/curves', '@noble/hashes', 'htm', 'preact', 'uplot', 'uqr'];
 
 /** Joins all CSS files. Those of pages come last, so that they override the shared rules. */
 function styles(): string {
@@ -56,6 +56,6 @@ export default defineConfig({
     sourcemap: true,
     sourcemapExcludeSources: true,
     comments: false,
-    postBanner: '/*! Includes htm, noble, Preact, uPlot and uqr. See licenses.txt. */',
+    postBanner: '/*! Includes @exodus/bytes, htm, noble, Preact, uPlot and uqr. See licenses.txt. */',
   },
 });

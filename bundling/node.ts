@@ -79,12 +79,16 @@ const sourceLists: Plugin = {
 
 export default defineConfig({
   input: { ...entryPoints, 'bin/hearsay': COMMAND },
-  platform: 'node',
+  // With 'node', the bundler's helpers would import node:module, and the portable entry points use those helpers.
+  platform: 'neutral',
   plugins: [embeddedBuilds, sourceLists],
   preserveEntrySignatures: 'allow-extension',
-  external: external.map((name) => new RegExp(`^${name}(/|$)`)),
-  // The packages may be links to a directory elsewhere. Its path would change the hashes.
-  resolve: { symlinks: false },
+  external: [/^node:/, ...external.map((name) => new RegExp(`^${name}(/|$)`))],
+  resolve: {
+    conditionNames: ['node', 'import', 'default'],
+    // The packages may be links to a directory elsewhere. Its path would change the hashes.
+    symlinks: false,
+  },
   transform: { target: 'es2023' },
   // An entry point keeps its 'use client'. test/quick/project/bundlers.test.ts checks that.
   checks: { moduleLevelDirective: false },
@@ -93,8 +97,6 @@ export default defineConfig({
     comments: { jsdoc: false },
     // With one character above U+00FF, V8 would keep the whole file in two bytes per character.
     charset: 'ascii',
-    // It would put an import of node:module into code that pages use.
-    polyfillRequire: false,
     // The code is not minified, so a stack trace has the real names and leads to readable lines.
     sourcemap: false,
     // src/platform/builds.ts recognises the package by this directory. With the hash, a process whose package has been replaced

@@ -6,17 +6,18 @@
  *
  * Known limit: if this process is killed with SIGKILL, the command keeps running and the lease expires.
  */
-import { type ChildProcess, spawn } from 'node:child_process';
+import { type ChildProcess, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { constants, hostname } from 'node:os';
+import { join } from 'node:path';
 import { isatty } from 'node:tty';
+import spawn from 'cross-spawn';
 import type { HeldLock } from '../../src/api/client/index.ts';
 import { connect, type NodeAddress } from '../access/client.ts';
 import { dataOf } from '../access/source.ts';
 import { EXIT, Failure } from '../output/failure.ts';
 import { oneLine } from '../output/output.ts';
 import { stopSignals } from '../system/platform.ts';
-import { killTree, type Launch, windowsLaunch } from '../system/windows-command.ts';
 
 /** Durations are in ms. */
 export interface LockOptions extends NodeAddress {
@@ -96,7 +97,7 @@ interface Running {
 function run([program = '', ...args]: readonly string[], held: HeldLock, killAfterMs: number): Running {
   const hasTerminal = [0, 1, 2].some((fd) => isatty(fd));
   const hasGroup = !hasTerminal && !isWindows;
-  const child = launch({ program, args }, held, hasGroup);
+  const child = launch(program, args, held, hasGroup);
   let hasEnded = false;
   const send = (signal: NodeJS.Signals): void => {
     if (child.pid === undefined || hasEnded) return;
@@ -137,14 +138,20 @@ function run([program = '', ...args]: readonly string[], held: HeldLock, killAft
   return { exitCode: exitCode(), pass };
 }
 
-function launch(command: Launch, { token }: HeldLock, hasGroup: boolean): ChildProcess {
+/** On Windows, many programs are batch files, such as npm. cross-spawn runs those in cmd.exe, and escapes their arguments. */
+function launch(program: string, args: readonly string[], { token }: HeldLock, hasGroup: boolean): ChildProcess {
   try {
-    const { program, args, isVerbatim } = isWindows ? windowsLaunch(command) : command;
     const env = { ...process.env, HEARSAY_LOCK_TOKEN: String(token) };
-    return spawn(program, args, { stdio: 'inherit', env, detached: hasGroup, windowsVerbatimArguments: isVerbatim });
+    return spawn(program, args, { stdio: 'inherit', env, detached: hasGroup });
   } catch (error) {
-    throw cannotRun(command.program, error);
+    throw cannotRun(program, error);
   }
+}
+
+/** Ends a process and its descendants on Windows. Ending only cmd.exe would leave a batch file's program running. */
+function killTree(pid: number): void {
+  const taskkill = join(process.env['SystemRoot'] ?? 'C:\\Windows', 'System32', 'taskkill.exe');
+  spawnSync(taskkill, ['/pid', String(pid), '/t', '/f'], { stdio: 'ignore', timeout: 5_000 });
 }
 
 function cannotRun(program: string, error: unknown): Failure {

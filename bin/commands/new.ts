@@ -60,7 +60,7 @@ export async function newApp(argument: string, { template, framework, json }: Ne
   const dir = resolve(argument);
   checkEmpty(dir);
   const name = nameOf(basename(dir));
-  write(dir, filesOf(template, framework ?? 'react', name));
+  write(dir, await filesOf(template, framework ?? 'react', name));
   if (json) return printJson({ dir, name, template });
   const cd = dir === process.cwd() ? [] : [`cd ${oneLine(quotePath(argument))}`];
   await print(`Created ${name} in ${oneLine(dir)}. To start it:\n`);
@@ -95,7 +95,7 @@ function nameOf(text: string): string {
   return words?.join('-').slice(0, NAME_LENGTH_MAX) ?? 'app';
 }
 
-function filesOf(template: string, framework: string, name: string): Files {
+async function filesOf(template: string, framework: string, name: string): Promise<Files> {
   const require = createRequire(import.meta.url);
   const root = dirname(require.resolve('hearsay/package.json'));
   const own = require('hearsay/package.json') as { version: string; files: string[] };
@@ -118,7 +118,7 @@ function filesOf(template: string, framework: string, name: string): Files {
     // Apps take turns on one port, and so share an origin. Each needs a store of its own there.
     [opener, textIn(files, opener).replace(`name: '${template}'`, `name: '${name}'`)],
     ['.gitignore', GITIGNORE],
-    [tarball, tarballOf(root, own)],
+    [tarball, await tarballOf(root, own)],
   ]);
 }
 

@@ -2,6 +2,7 @@
  * Opens a store in a browser. It is the same store as in Node, with browser storage and WebSocket connections
  * underneath.
  */
+import { sha256 } from '@noble/hashes/sha2.js';
 import type { LeafSpaces } from '../api/store/device/leaf-spaces.ts';
 import { leafFiles } from '../api/store/features/leaf-files.ts';
 import { LEAF_SPACES } from '../api/store/features/refusing.ts';
@@ -23,7 +24,6 @@ import { keptToken } from './sign-in/kept-token.ts';
 import type { OpenStore } from './leader/leader-term.ts';
 import { PageNetwork } from './platform/network.ts';
 import type * as Seal from './sign-in/seal.ts';
-import { sha256 } from '../platform/auth/sha256.ts';
 import { dialInTheOpen, dialSocket } from './platform/socket.ts';
 import { type LoadedSpaces, type SpacesHome, spacesOnDemand } from './spaces/spaces-of-tab.ts';
 import { pageAgreement } from './store/stand-ins.ts';

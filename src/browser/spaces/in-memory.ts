@@ -1,10 +1,10 @@
 /** The named spaces of a page with `storage: 'memory'` or a `Storage` of its own. No other tab shares them. */
+import { sha256 } from '@noble/hashes/sha2.js';
 import type { DeviceHome } from '../../api/store/device/connected-space.ts';
 import { type LeafSpaces, leafSpaces } from '../../api/store/device/leaf-spaces.ts';
 import { memorySpaces } from '../../api/store/device/memory-spaces.ts';
 import { shareDial } from '../../api/store/device/shared-dial.ts';
 import { leafFiles } from '../../api/store/features/leaf-files.ts';
-import { sha256 } from '../../platform/auth/sha256.ts';
 import type { FeaturesOf, SpacesHome } from './spaces-of-tab.ts';
 import type { LeafDial } from '../../api/access/features.ts';
 

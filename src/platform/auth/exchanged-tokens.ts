@@ -10,7 +10,7 @@
  * and the label in `keyOf` must not change.
  */
 import { concat } from '../../../crdts/encoding/bytes.ts';
-import { fromBase64Url, toBase64Url } from '../system/base64url.ts';
+import { fromBase64Url, toBase64Url } from '../system/base64.ts';
 import type { Primitives } from './primitives.ts';
 import { Token } from './token.ts';
 

@@ -10,7 +10,7 @@
  * Known limit: without TLS, an attacker who changes packets can replace the page itself.
  */
 import { concat } from '../../../crdts/encoding/bytes.ts';
-import { fromBase64Url, toBase64Url } from '../system/base64url.ts';
+import { fromBase64Url, toBase64Url } from '../system/base64.ts';
 import type { Primitives } from './primitives.ts';
 
 export const CODE_PREFIX = 'hi1_';

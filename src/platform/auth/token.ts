@@ -40,7 +40,7 @@ import { concat, decodeUtf8, Reader, Writer } from '../../../crdts/encoding/byte
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { AppClaims, SpaceRight } from '../../core/cluster/grants.ts';
 import { hex, unhex } from '../../core/protocol/terms.ts';
-import { fromBase64Url, toBase64Url } from '../system/base64url.ts';
+import { fromBase64Url, toBase64Url } from '../system/base64.ts';
 import { hide } from './hide.ts';
 import { isJwt } from './jwt.ts';
 import type { Primitives } from './primitives.ts';

@@ -9,7 +9,7 @@ import { hasCode, HearsayError } from '../../../crdts/errors/error.ts';
 import { isSpaceName } from '../../core/cluster/space-name.ts';
 import { type Head, type Mark, markOf } from '../../core/feed/marks.ts';
 import { pack, unpack } from '../../core/feed/packing.ts';
-import { fromBase64Url, toBase64Url } from '../../platform/system/base64url.ts';
+import { fromBase64Url, toBase64Url } from '../../platform/system/base64.ts';
 import type { Update } from './progress.ts';
 
 export interface Position {

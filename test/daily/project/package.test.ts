@@ -44,14 +44,16 @@ const papers = [
   'package.json',
   'src/browser/LICENSE',
   'bin/import/LICENSE',
+  'bin/system/LICENSE',
   'src/core/protocol/LICENSE',
+  'src/platform/system/LICENSE',
 ];
 /** What may be in the package besides its papers: the bundles, the source maps of the minified ones, types, and what the documents lead to. */
 const contents =
   /^(dist\/(node|bin)\/.+\.js|dist\/browser\/.+\.js(\.map)?|dist\/types\/.+\.d\.ts|dist\/console\/.+|examples\/.+\.ts|examples\/README\.md|examples\/(accounts|frameworks|notes|python|shop|team|todo)\/.+|docs\/.+\.(md|png|svg)|ops\/.+)$/;
 
 /** Each one is somebody else's code in every user's process. */
-const runtimeDependencyCountMax = 12;
+const runtimeDependencyCountMax = 11;
 
 interface Manifest {
   readonly version: string;

@@ -18,7 +18,7 @@ import type * as pageToken from '../../../src/platform/auth/token.ts';
 import { Probe } from '../../support/network/transport.contract.ts';
 
 /** Raising it is a decision: each kilobyte is waited for. */
-const gzipBytesMax = 20_000;
+const gzipBytesMax = 30_000;
 
 const LEAF = `export { sealedDial } from './src/browser/sign-in/seal.ts'; export { parseToken } from './src/platform/auth/token.ts';`;
 

@@ -111,8 +111,6 @@ const ADDRESSES = 'src/platform/discovery/addresses.ts';
 const SEALED_HTTP = 'src/platform/transport/sealed-http/';
 /** And these, so that a command reads a schema and a backup file as a node does, before it writes or replaces data. */
 const READERS = ['src/core/schema/catalog.ts', 'src/core/schema/described-field.ts', 'src/runtime/backup/coverage.ts'];
-/** Published only inside bundles, like the code of pages. */
-const PORTABLE_PRIMITIVES = 'src/platform/auth/portable-primitives.ts';
 /** And these, so that a command finds the owner's token without loading the library. */
 const OWNER = ['src/api/store/as-owner.ts', 'src/platform/auth/owner.ts'];
 
@@ -454,18 +452,17 @@ describe('the sources', () => {
 
   test('published code imports only packages that package.json declares', () => {
     const promised = { ...manifest.dependencies, ...manifest.optionalDependencies, ...manifest.peerDependencies };
-    const bundled = manifest.devDependencies ?? {};
+    // These are published inside the bundles, with their licences.
+    const bundled = ['@exodus/bytes', '@noble/curves', '@noble/hashes', 'csv-parse', 'modern-tar'];
+    const inConsole = ['htm', 'preact', 'uplot'];
     const unpromised = ['crdts', 'src', 'bin']
       .flatMap(sourceFiles)
       .flatMap((path) => parse(path, read(path)).map((node) => ({ path, imported: importedBy(node) })))
       .filter(({ imported }) => imported !== undefined && !/^[./]/.test(imported) && !isBuiltin(imported))
       .filter(({ imported = '' }) => packageOf(imported) !== manifest.name && !(packageOf(imported) in promised))
-      // What a page runs is published as a bundle, with these in it.
-      .filter(({ path, imported = '' }) => !(path.startsWith('src/console/') && packageOf(imported) in bundled))
-      .filter(({ path, imported = '' }) => !(path.startsWith('bin/import/') && packageOf(imported) === 'csv-parse'))
+      .filter(({ imported = '' }) => !bundled.includes(packageOf(imported)))
       .filter(
-        ({ path, imported = '' }) =>
-          !((path.startsWith(IN_A_PAGE) || path === PORTABLE_PRIMITIVES) && packageOf(imported) in bundled),
+        ({ path, imported = '' }) => !(path.startsWith('src/console/') && inConsole.includes(packageOf(imported))),
       );
     expect(unpromised).toEqual([]);
   });

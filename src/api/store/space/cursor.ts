@@ -14,7 +14,7 @@ import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { NO_BYTES } from '../../../../crdts/records/record.ts';
 import { untagged } from '../../../core/quorum/space-tag.ts';
 import { decodePosition, encodePosition } from '../../../core/replica/data/feed.ts';
-import { fromBase64Url, toBase64Url } from '../../../platform/system/base64url.ts';
+import { fromBase64Url, toBase64Url } from '../../../platform/system/base64.ts';
 
 const EVICTIONS = 'eviction' as Actor;
 

@@ -53,7 +53,7 @@ import { hasSpaces } from '../../../core/spaces/keys.ts';
 import type { Snapshot } from '../../../platform/storage/contract.ts';
 import { topology, type Topology } from '../../../core/inspect/topology.ts';
 import { type Finding, reportOf, type Verified, verify } from '../../../core/inspect/verify.ts';
-import { fromBase64Url, toBase64Url } from '../../../platform/system/base64url.ts';
+import { fromBase64Url, toBase64Url } from '../../../platform/system/base64.ts';
 import type { findMissingFiles } from '../../../runtime/files/missing.ts';
 import type { Quorum } from '../../../runtime/node/quorum.ts';
 import { inTurns, nextTurn } from '../../../runtime/node/turns.ts';

@@ -13,7 +13,7 @@
 import { NO_BYTES } from '../../../../crdts/records/record.ts';
 import { fromByteString, toByteString } from '../../../../crdts/encoding/bytes.ts';
 import type { Clock } from '../../../../crdts/causality/clock.ts';
-import { fromBase64Url, toBase64Url } from '../../../platform/system/base64url.ts';
+import { fromBase64Url, toBase64Url } from '../../../platform/system/base64.ts';
 import { QUORUM_TIMEOUT_MS } from '../../../runtime/node/limits.ts';
 import type { Node } from '../../../runtime/node/node.ts';
 import type { WaitOptions } from '../../../platform/system/waiters.ts';

@@ -5,6 +5,7 @@
  * Apps keep cursors and pass them to other releases. So the format must stay readable. That includes the result of
  * `nameOfOrder` and the letters of `textOf`.
  */
+import { fromBase64url, toBase64url } from '@exodus/bytes/base64.js';
 import { isSameArray } from '../../live/sharing.ts';
 import { type ValidRow, rowOfValues, valueIn } from './row-list.ts';
 import type { AnyRow } from '../reading/rows.ts';
@@ -45,17 +46,14 @@ function cursorOf(last: ValidRow, order: Order): string {
   const { sorts = [], search } = order;
   const values = sorts.map(([name]) => (name === RELEVANCE ? search!.rankOf(last.row) : valueIn(last, name)));
   const parts = [nameOfOrder(order), ...values.map(textOf)];
-  const bytes = new TextEncoder().encode(JSON.stringify(parts));
-  const base64 = btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(''));
-  return base64.replaceAll('+', '-').replaceAll('/', '_').replaceAll('=', '');
+  return toBase64url(new TextEncoder().encode(JSON.stringify(parts)));
 }
 
 /** Returns a row that sorts like the last one of the cursor's page. Throws `InvalidOption`. */
 export function rowOfCursor(cursor: string, order: Order): ValidRow {
   const { sorts = [] } = order;
   try {
-    const bytes = Uint8Array.from(atob(cursor.replaceAll('-', '+').replaceAll('_', '/')), (char) => char.charCodeAt(0));
-    const [name, ...texts] = JSON.parse(new TextDecoder().decode(bytes)) as string[];
+    const [name, ...texts] = JSON.parse(new TextDecoder().decode(fromBase64url(cursor))) as string[];
     if (name === nameOfOrder(order) && texts.length === sorts.length) return rowOfValues(sorts, texts.map(valueOf));
   } catch {
     // The error below covers every way in which the text is not a cursor.

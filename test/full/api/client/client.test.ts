@@ -141,7 +141,7 @@ async function withoutBuffer(): Promise<typeof base64> {
     globalName: 'base64',
     entryPoints: [join(repository, 'src/platform/system/base64.ts')],
   });
-  const global = { btoa, atob, Uint8Array };
+  const global = { TextDecoder, TextEncoder, Uint8Array };
   return runInNewContext(`${outputFiles[0]?.text};base64`, global) as typeof base64;
 }
 
@@ -1020,14 +1020,14 @@ describe('without Node', () => {
     expect(
       inputs.filter(
         (path) =>
-          !/^(crdts\/|src\/api\/client\/|src\/(api\/http\/(json|path-names)|core\/(cluster\/backoff|protocol\/files)|platform\/(auth\/jwt|transport\/sealed-http\/contract)|platform\/system\/(abort|on-abort|base64|network-reason))\.ts)/.test(
+          !/^(crdts\/|node_modules\/@exodus\/bytes\/|src\/api\/client\/|src\/(api\/http\/(json|path-names)|core\/(cluster\/backoff|protocol\/files)|platform\/(auth\/jwt|transport\/sealed-http\/contract)|platform\/system\/(abort|on-abort|base64|network-reason))\.ts)/.test(
             path,
           ),
       ),
     ).toEqual([]);
     const bytes = gzipSync(outputFiles[0]?.contents ?? '', { level: 9 }).length;
-    console.log(`hearsay/client: ${bytes} bytes gzipped (at most 19500)`);
-    expect(bytes).toBeLessThanOrEqual(19_500);
+    console.log(`hearsay/client: ${bytes} bytes gzipped (at most 22500)`);
+    expect(bytes).toBeLessThanOrEqual(22_500);
   });
 
   test('the client runs with only standard web APIs', async () => {

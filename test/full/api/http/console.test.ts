@@ -26,15 +26,15 @@ function app(): string {
   return dir;
 }
 
-test('the console starts with at most 89 kB gzipped, is at most 145 kB in all, and has the notices of its packages', () => {
+test('the console starts with at most 93 kB gzipped, is at most 160 kB in all, and has the notices of its packages', () => {
   const dir = new URL('../../../../dist/console/', import.meta.url);
   const loaded = readdirSync(dir).filter((name) => name !== 'licenses.txt' && !name.endsWith('.map'));
   expect(loaded).toContain('console.js');
   const bytesOf = (names: readonly string[]): number =>
     names.reduce((sum, name) => sum + gzipSync(readFileSync(new URL(name, dir))).length, 0);
   // These are loaded on first use.
-  expect(bytesOf(loaded.filter((name) => !/^(?:chart|fetch|panel|table)-/.test(name)))).toBeLessThanOrEqual(89_000);
-  expect(bytesOf(loaded)).toBeLessThanOrEqual(145_000);
+  expect(bytesOf(loaded.filter((name) => !/^(?:chart|fetch|panel|table)-/.test(name)))).toBeLessThanOrEqual(93_000);
+  expect(bytesOf(loaded)).toBeLessThanOrEqual(160_000);
   expect(readFileSync(new URL('licenses.txt', dir), 'utf8')).toMatch(/Apache License.*Jason Miller.*Leon Sorokin/s);
 });
 

@@ -8,7 +8,7 @@ import { Engine } from '../../../../crdts/engine/engine.ts';
 import { Client } from '../../../../src/api/client/index.ts';
 import { restore, type Store } from '../../../../src/index.ts';
 import { encodeSession } from '../../../../src/core/quorum/session.ts';
-import { toBase64Url } from '../../../../src/platform/system/base64url.ts';
+import { toBase64Url } from '../../../../src/platform/system/base64.ts';
 import { findingsInDir } from '../../../support/storage/findings.ts';
 import { afterEachTidy, openStore, QUICK, temporaryDir } from '../../../support/stores.ts';
 

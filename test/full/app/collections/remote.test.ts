@@ -697,7 +697,7 @@ test('a bundle with a client and a collection has no replica, storage or transpo
   // Only a client that must encrypt its requests loads this chunk.
   const sealed = all.find((chunk) => chunk.type === 'chunk' && chunk.facadeModuleId?.endsWith('sealed-http/fetch.ts'));
   expect(sealed).toMatchObject({ isDynamicEntry: true });
-  expect(gzipSync((sealed as { code: string }).code).length).toBeLessThan(22_000);
+  expect(gzipSync((sealed as { code: string }).code).length).toBeLessThan(28_000);
   const output = all.filter((chunk) => chunk !== sealed);
   const modules = output.flatMap((chunk) =>
     chunk.type === 'chunk'
@@ -706,10 +706,10 @@ test('a bundle with a client and a collection has no replica, storage or transpo
   );
   expect(modules.some((id) => id.endsWith('remote-collection.ts'))).toBe(true);
   const heavy =
-    /crdts\/(engine\/engine|replica)\.ts|replica\/replica\.ts|src\/runtime\/(node\/(?!limits)|mesh)|platform\/(storage|transport(?!\/sealed-http\/contract))|node_modules|node:/;
+    /crdts\/(engine\/engine|replica)\.ts|replica\/replica\.ts|src\/runtime\/(node\/(?!limits)|mesh)|platform\/(storage|transport(?!\/sealed-http\/contract))|node_modules(?!\/@exodus)|node:/;
   expect(modules.filter((id) => heavy.test(id))).toEqual([]);
   const bytes = output.reduce((sum, chunk) => sum + ('code' in chunk ? gzipSync(chunk.code).length : 0), 0);
-  expect(bytes).toBeLessThan(113_000);
+  expect(bytes).toBeLessThan(120_000);
 });
 
 test('a query that cannot match throws over HTTP as in a store', async () => {
