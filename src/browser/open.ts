@@ -10,7 +10,6 @@ import { type OpenedStore, openLocalStore } from '../api/store/local-store.ts';
 import type { Platform, StoreServices } from '../api/store/platform.ts';
 import type { SpaceContext } from '../api/store/space/context.ts';
 import { type SpacesFeature, Store, type StoreFeatures } from '../api/store/store.ts';
-import { LEAF_SPACE_KEY } from '../core/cluster/identity.ts';
 import { unhex } from '../core/protocol/terms.ts';
 import { roleInPage } from '../core/replica/leaf-role.ts';
 import type { Storage } from '../platform/storage/contract.ts';
@@ -86,14 +85,13 @@ export async function openOn(page: Platform, options: OpenOptions): Promise<Stor
     { isOpen, connectionOptions, relay, warn = page.warn, ...parts }: Parameters<OpenStore>[1],
   ): Promise<OpenedStore & { home: SpacesHome }> => {
     const { config, seal, renews } = await current(connectionOptions, isOpen);
-    const isBound = spaces !== null || kept.get(LEAF_SPACE_KEY) !== undefined;
     let home!: SpacesHome;
     const opened = await openLocalStore({
       ...parts,
       config: { ...config, fetchToken: seal && renews && relay ? relay(seal) : fetchToken },
       storage: kept,
       platform: { ...platform, warn },
-      leafSpace: isBound ? await (await import('./spaces/space.ts')).leafSpaceOf(config.space, kept) : null,
+      ConnectedSpace: spaces?.ConnectedSpace,
       SignIn: seal?.SignIn,
       primitives: seal?.portablePrimitives,
       equip: (local, signIn) => {

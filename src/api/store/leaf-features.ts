@@ -16,7 +16,7 @@ import type { StoreFeatures } from './store.ts';
 import { statingVersion } from '../../platform/transport/app-version.ts';
 import type { LeafDial } from '../access/features.ts';
 
-export { leafSpaceOf } from './features/in-space.ts';
+export { ConnectedSpace } from './device/connected-space.ts';
 
 export interface LeafParts {
   readonly platform: Platform;

@@ -1,23 +1,23 @@
 /**
  * A store that runs in this process. It owns the default space, the connections to other nodes, the listening port and the
- * leaf's token.
+ * leaf's token. With the option `space`, that named space takes the place of the default one (device/connected-space.ts).
  */
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { ListedToken } from '../../core/cluster/tokens.ts';
 import type { Invitation } from '../../platform/auth/invitation.ts';
 import type { IssueOptions } from '../../platform/auth/issuer.ts';
 import type { Primitives } from '../../platform/auth/primitives.ts';
-import type { Token } from '../../platform/auth/token.ts';
-import type { SignIn } from '../../runtime/leaves/sign-in.ts';
+import type { Token, TokenClaims } from '../../platform/auth/token.ts';
+import type { SignIn, SignInStatus } from '../../runtime/leaves/sign-in.ts';
 import type { Network, NetworkOptions } from '../../runtime/mesh/network.ts';
-import { checkPrefixes } from '../../runtime/options/options.ts';
 import type { DestroyOptions } from './destroying.ts';
+import type { ConnectedSpace } from './device/connected-space.ts';
 import { catchUp } from './features/catch-up.ts';
-import type { LeafSpace } from './features/in-space.ts';
 import type { Observable } from './observation.ts';
 import type { Served, StoreServices } from './platform.ts';
 import type { SyncedOptions } from './space/calls.ts';
 import { LocalSpace, type SpaceOwner, type SpaceParts } from './space/local-space.ts';
+import { checkStoredName } from './space/stored-name.ts';
 import { checkWait } from '../../platform/system/checks.ts';
 import { type Removal, Store, type StoreBackend, type StoreFeatures, type TokenOptions } from './store.ts';
 import { AppUpdate } from '../../runtime/leaves/app-update.ts';
@@ -29,8 +29,8 @@ import { updateReporter } from './update-event.ts';
 const PAUSED_KEY = 'h\0\0z';
 
 export interface StoreParts extends Omit<SpaceParts, 'space' | 'grant' | 'readiness'> {
-  /** Set for a leaf that is opened with the option `space`. */
-  readonly leafSpace: LeafSpace | null;
+  /** The class that runs a named space. It is needed with the option `space`, and a page loads it on demand. */
+  readonly ConnectedSpace: typeof ConnectedSpace | undefined;
   /** The class that holds the token. Undefined without the options `token` and `user`. A page loads it on demand. */
   readonly SignIn: typeof SignIn | undefined;
   /** With these, `SignIn` keeps exchanged tokens. */
@@ -79,50 +79,46 @@ class LocalStore implements StoreBackend {
   readonly #services: StoreServices;
   readonly #signIn: SignIn | undefined;
   readonly #network: Network;
+  /** Undefined without the option `space`. */
+  readonly #named: ConnectedSpace | undefined;
   /** Undefined on a member. */
   readonly #update: AppUpdate | undefined;
 
   constructor(parts: StoreParts) {
-    const { config, storage, leafSpace } = parts;
-    const signIn = (this.#signIn =
-      parts.SignIn && new parts.SignIn(config, storage, leafSpace?.rightsOf, parts.primitives));
-    const space = new LocalSpace({ ...parts, space: leafSpace?.options, grant: signIn?.claims }, this.#asOwner());
+    const { config, storage } = parts;
+    checkStoredName(storage, config.space);
+    const signIn = (this.#signIn = parts.SignIn && new parts.SignIn(config, storage, parts.primitives));
+    const owner = this.#asOwner();
+    if (config.space !== undefined && parts.ConnectedSpace !== undefined)
+      this.#named = new parts.ConnectedSpace(config.space, { ...parts, signIn, store: owner });
+    const space = this.#named?.space ?? new LocalSpace({ ...parts, grant: signIn?.claims }, owner);
     const { features, ...services } = parts.equip(space, signIn);
     for (const feature of [features.files, features.agreement, features.spaces, features.feeds])
       if (feature) space.attach(feature);
-    leafSpace?.attachTo(space);
-    if (leafSpace) space.attach(leafSpace.tallying(space));
     this.space = space;
     this.features = space.context.features = features;
     this.#services = services;
-    const options: NetworkOptions = {
-      config,
-      node: space.node,
-      signIn,
-      otherClusterSeen: (sighting) => space.emitter.emitSafely('stranger', sighting),
-      changed: (error) => {
-        if (error) space.readiness.end(error);
-        space.emitStatus();
-      },
-    };
     this.#update = config.role === 'leaf' ? this.#followUpdates(parts) : undefined;
     const createNetwork = ({ wrapDial = (dial) => dial, ...rest }: NetworkOptions): Network =>
       services.network({ ...rest, wrapDial: (dial) => wrapDial(this.#update?.dialling(dial) ?? dial) });
-    this.#network = leafSpace?.network(options, createNetwork) ?? createNetwork(options);
-    if (config.role === 'leaf') {
-      if (storage.get(PAUSED_KEY) !== undefined) this.#network.mesh?.setPaused(true);
-      space.attach(
-        catchUp(
-          space,
-          () => this.#network.status(),
-          () => leafSpace?.isRightLost() === true,
-        ),
-      );
-    }
+    this.#network = this.#named?.connect(createNetwork) ?? this.#connectDefault(createNetwork);
+    if (config.role === 'leaf' && storage.get(PAUSED_KEY) !== undefined) this.#network.mesh?.setPaused(true);
     const stall = storage.room?.stall;
     // The node has refused its links, so the pauses between dials have grown.
     stall?.follow(() => stall.error === undefined && space.node.state === 'open' && this.#network.redial());
     this.metrics = services.exporter(() => this.#observe());
+  }
+
+  #connectDefault(create: (options: NetworkOptions) => Network): Network {
+    const { space } = this;
+    const { config, node, emitter } = space;
+    if (config.role === 'leaf') space.attach(catchUp(space, () => this.#network.status()));
+    return create({
+      config,
+      node,
+      signIn: this.#signIn,
+      otherClusterSeen: (sighting) => emitter.emitSafely('stranger', sighting),
+    });
   }
 
   #followUpdates({ config, updateChanged }: StoreParts): AppUpdate {
@@ -168,21 +164,21 @@ class LocalStore implements StoreBackend {
   }
 
   /** Commits the replica's initial writes, then listens and dials. */
-  async start(store: Store, { signInChanged, leafSpace }: StoreParts): Promise<void> {
+  async start(store: Store, { signInChanged }: StoreParts): Promise<void> {
     const { space } = this;
     const { listen, swarm } = space.config;
     space.start();
     const signingIn = this.#signIn?.start(space.node, {
-      changed: (needed, renewed) => {
-        leafSpace?.signInChanged();
+      renewing: (claims) => this.#regrant(claims),
+      changed: (isNewlyNeeded, renewed) => {
         signInChanged?.(renewed);
         space.emitStatus();
-        if (needed) space.emitter.emitSafely('signInNeeded', needed);
+        if (isNewlyNeeded) space.emitter.emitSafely('signInNeeded', space.status().signIn as SignInStatus);
       },
       redial: () => this.#network.redial(),
     });
     if (signingIn !== undefined) await signingIn;
-    this.#network.start();
+    (this.#named ?? this.#network).start();
     await space.node.flushUnlessStalled();
     if (listen !== null) {
       this.served = await this.#services.serve({
@@ -198,6 +194,12 @@ class LocalStore implements StoreBackend {
       await this.#network.listening({ host, port, isTls: listen.tls !== null });
     }
     if (swarm !== null) await this.#network.joinSwarm();
+  }
+
+  /** This also closes the links, which keep the rights and the expiry of the token that opened them. */
+  #regrant(claims: TokenClaims): void {
+    // A named space follows the token by itself.
+    if (this.#named === undefined) this.space.node.change((replica, at) => replica.regrant(claims, at));
   }
 
   #observe(): Observable {
@@ -234,11 +236,8 @@ class LocalStore implements StoreBackend {
     await node.flushUnlessStalled();
   }
 
-  async hold(prefixes: readonly string[]): Promise<void> {
-    const { config, node } = this.space;
-    checkPrefixes('prefixes', prefixes, config.role);
-    node.change((replica, at) => replica.hold(prefixes, at));
-    await node.flushUnlessStalled();
+  hold(prefixes: readonly string[]): Promise<void> {
+    return this.space.hold(prefixes);
   }
 
   async leave(options: SyncedOptions): Promise<void> {

@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import { resolve } from 'node:path';
 import { HearsayError } from '../../../crdts/errors/error.ts';
-import { LEAF_SPACE_KEY, savedName } from '../../core/cluster/identity.ts';
+import { savedName } from '../../core/cluster/identity.ts';
 import { isRevoked } from '../../core/cluster/revocations.ts';
 import { Retention } from '../../core/feed/retention.ts';
 import { roleInNodeWith } from '../../core/replica/roles.ts';
@@ -150,7 +150,7 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
   const isWatched = checked.listen !== null || (home !== null && options.logger !== undefined);
   const Warnings = isWatched ? await environment.loadWarnings?.() : undefined;
   const storage = await openStorage(environment, checked);
-  const [config, isBound, preloaded] = await readSaved(environment, checked, storage);
+  const [config, preloaded] = await readSaved(environment, checked, storage);
   const vote = await loadVote(role === 'member' ? home : null);
   const needsAgreement = role === 'member' && (isConnecting || vote.found.type !== 'none' || hasView(storage));
   const agreementCode = needsAgreement
@@ -302,10 +302,7 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
       storage,
       platform,
       founding: keyring?.current.foundingId,
-      leafSpace:
-        config.space !== undefined || isBound
-          ? await (await environment.loadLeaf()).leafSpaceOf(config.space, storage)
-          : null,
+      ConnectedSpace: leafCode?.ConnectedSpace,
       primitives: nodePrimitives,
       SignIn: (options.token ?? options.user) === undefined ? undefined : SignIn,
       equip,
@@ -390,18 +387,18 @@ function issuerOf({ node, config: { keyring } }: LocalSpace): Issuer {
 }
 
 /**
- * Returns the config with the saved name, whether the store is a leaf's copy of a named space, and the code for a member's
- * spaces if it has any. Loads the saved keys. Closes the storage if it cannot be read.
+ * Returns the config with the saved name, and the code for a member's spaces if it has any. Loads the saved keys. Closes the
+ * storage if it cannot be read.
  */
 async function readSaved(
   environment: Environment,
   config: Config,
   storage: Storage,
-): Promise<[Config, boolean, SpacesParts['preloaded']]> {
+): Promise<[Config, SpacesParts['preloaded']]> {
   try {
     if (config.dir !== null) config.keyring?.load(resolve(config.dir));
     const name = (config.isNameGiven === true ? undefined : savedName(storage)) ?? config.name;
-    return [{ ...config, name }, storage.get(LEAF_SPACE_KEY) !== undefined, await environment.preloadSpaces(storage)];
+    return [{ ...config, name }, await environment.preloadSpaces(storage)];
   } catch (error) {
     await storage.close();
     throw error;

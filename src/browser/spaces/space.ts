@@ -1,5 +1,5 @@
 /** What only a page that is opened with `space` needs. `open` loads it on demand. */
-export { leafSpaceOf } from '../../api/store/features/in-space.ts';
+export { ConnectedSpace } from '../../api/store/device/connected-space.ts';
 export { nameInSpace } from './space-names.ts';
 export { tallySpace } from './space-tally.ts';
 export { markWrites, setWrittenMark } from './written-mark.ts';

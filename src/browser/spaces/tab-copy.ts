@@ -5,11 +5,12 @@
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import { type ConnectedSpace, connectSpace, type DeviceHome, inSpace } from '../../api/store/device/connected-space.ts';
 import type { SpaceFeatures } from '../../api/store/features/feature.ts';
-import { closedError, type SharedCopy } from '../../api/store/features/space-handle.ts';
+import type { SharedCopy } from '../../api/store/features/space-handle.ts';
 import type { SpaceContext } from '../../api/store/space/context.ts';
 import { SpaceApi } from '../../api/store/space/space-api.ts';
+import { spaceClosed } from '../../core/cluster/space-name.ts';
 import type { StoreId } from '../../platform/storage/indexeddb/indexeddb-frames.ts';
-import { checkPrefixes, type Config } from '../../runtime/options/options.ts';
+import type { Config } from '../../runtime/options/options.ts';
 import type { OpenStore, TabConfig } from '../leader/leader-term.ts';
 import type { LedStore } from '../leader/leading.ts';
 import * as seal from '../sign-in/seal.ts';
@@ -92,7 +93,7 @@ export class TabCopy implements SharedCopy {
     const { emitter } = this.tabs;
     let end = (): void => {};
     const ended = new Promise<never>((_, reject) => {
-      end = () => void (this.isUsable || reject(this.tabs.failure ?? closedError(this.name)));
+      end = () => void (this.isUsable || reject(this.tabs.failure ?? spaceClosed(this.name)));
     });
     emitter.on('stopped', end);
     emitter.on('error', end);
@@ -153,11 +154,8 @@ class SpaceAsStore extends SpaceApi implements LedStore {
     this.#connected = connected;
   }
 
-  async hold(prefixes: readonly string[]): Promise<void> {
-    const { node } = this.#connected.space;
-    checkPrefixes('prefixes', prefixes, 'leaf');
-    node.change((replica, at) => replica.hold(prefixes, at));
-    await node.flushUnlessStalled();
+  hold(prefixes: readonly string[]): Promise<void> {
+    return this.#connected.space.hold(prefixes);
   }
 
   override async close(): Promise<void> {

@@ -22,3 +22,6 @@ export const spaceDeleted = (space: string): HearsayError =>
   new HearsayError('SpaceDeleted', `The space ${JSON.stringify(space)} was deleted. Its name cannot be used again.`, {
     space,
   });
+
+export const spaceClosed = (space: string): HearsayError =>
+  new HearsayError('StorageClosed', `The space ${JSON.stringify(space)} is closed. Open it again.`, { space });

@@ -1,5 +1,5 @@
 /**
- * The messages that precede the hello on the connection of a leaf that was opened with `space`:
+ * The messages that precede the hello when a leaf connects a named space:
  *
  *     leaf    `hsp` 1 · the space's name · its cluster id, if it has one · the members that it is linked to · flags
  *             · with flag 4: its rights so far, as an `hsp` 3 · its confirmed events

@@ -100,16 +100,15 @@ export function userOf(storage: OrderedStore, ...named: readonly (string | undef
 }
 
 export interface SignInEvents {
-  /**
-   * `status` has changed. `needed` is the status if sign-in has just become necessary. `renewed` is the current token if it
-   * came from the function or from an exchange.
-   */
-  readonly changed: (needed: SignInStatus | false, renewed: Token | null) => void;
+  /** The function has returned a new token. If this throws, the token is not used, and the function is called again. */
+  readonly renewing: (claims: TokenClaims) => void;
+  /** `status` has changed. `renewed` is the current token if it came from the function or from an exchange. */
+  readonly changed: (isNewlyNeeded: boolean, renewed: Token | null) => void;
   /** There is a new token, so members that refused the old one should be dialled again. */
   readonly redial: () => void;
 }
 
-/** A user of the token besides the default space, such as a named space of the same store. */
+/** A user of the token besides the default space, such as a named space. */
 export interface TokenFollower {
   /** There is a new token. No connection has used it yet. */
   readonly renewed: () => void;
@@ -120,7 +119,6 @@ export interface TokenFollower {
 export class SignIn {
   readonly #config: Config;
   readonly #storage: OrderedStore;
-  readonly #rightsOf: (claims: TokenClaims) => TokenClaims;
   readonly #primitives: Primitives | undefined;
   #exchanges: Exchanges | undefined;
   #node!: Node;
@@ -153,17 +151,11 @@ export class SignIn {
   readonly #connections = new Set<Connection>();
   readonly #followers = new Set<TokenFollower>();
 
-  /** `rightsOf` returns what the claims allow in the store's space. Throws `UserMismatch`. */
-  constructor(
-    config: Config,
-    storage: OrderedStore,
-    rightsOf = (claims: TokenClaims): TokenClaims => claims,
-    primitives?: Primitives,
-  ) {
+  /** Throws `UserMismatch`. */
+  constructor(config: Config, storage: OrderedStore, primitives?: Primitives) {
     const { token, user } = config;
     this.#config = config;
     this.#storage = storage;
-    this.#rightsOf = rightsOf;
     this.#primitives = primitives;
     this.#exchanges = savedIn(storage).exchanges;
     this.#token = token && this.#latest(token);
@@ -177,11 +169,6 @@ export class SignIn {
 
   /** The rights of the current token. Until the function has returned one, those of the previous run. */
   get claims(): TokenClaims | undefined {
-    return this.#claims && this.#rightsOf(this.#claims);
-  }
-
-  /** Like `claims`, for all spaces. */
-  get allClaims(): TokenClaims | undefined {
     return this.#claims;
   }
 
@@ -251,7 +238,7 @@ export class SignIn {
     this.#isNeeded = isNeeded;
     this.#reason = reason;
     this.#detail = detail;
-    this.#events.changed(isNewlyNeeded && this.status, this.#token === this.#config.token ? null : this.#token);
+    this.#events.changed(isNewlyNeeded, this.#token === this.#config.token ? null : this.#token);
     for (const follower of [...this.#followers]) follower.changed?.();
   }
 
@@ -349,8 +336,7 @@ export class SignIn {
       return this.#report(this.#refusal !== null, this.#refusal);
     }
     const { claims } = token;
-    // This also closes the links, which keep the rights and the expiry of the token that opened them.
-    this.#node.change((replica, at) => replica.regrant(this.#rightsOf(claims), at));
+    this.#events.renewing(claims);
     this.#token = token;
     this.#claims = claims;
     this.#user = user;

@@ -1,5 +1,4 @@
 /** The interface that keeps a store connected. peers.ts implements it for Node, and the browser build for web pages. */
-import type { HearsayError } from '../../../crdts/errors/error.ts';
 import type { Sighting } from '../../platform/discovery/contract.ts';
 import type { DialOnce } from '../../platform/transport/contract.ts';
 import type { Mesh, MeshStatus } from './mesh.ts';
@@ -28,9 +27,7 @@ export interface NetworkOptions {
   /** Undefined without the options `token` and `user`. */
   readonly signIn?: SignIn | undefined;
   /** Called when a node of another cluster is seen on the LAN. */
-  readonly otherClusterSeen: (sighting: Sighting) => void;
-  /** Reports a change of the space's status. With `error`, the store will never sync again. */
-  readonly changed: (error?: HearsayError) => void;
+  readonly otherClusterSeen?: (sighting: Sighting) => void;
   /** Wraps the function that opens authenticated connections. */
   readonly wrapDial?: ((dial: DialOnce) => DialOnce) | undefined;
 }

@@ -263,7 +263,7 @@ export class Peers implements Network {
   }
 
   #seen(sighting: Sighting, isOurs: boolean): void {
-    if (!isOurs) return this.#options.otherClusterSeen(sighting);
+    if (!isOurs) return this.#options.otherClusterSeen?.(sighting);
     const { node, urls } = sighting;
     const isRemoved = this.#node.members().some((member) => member.node === node && member.status === 'removed');
     if (!isRemoved && node !== this.#node.id) this.mesh.sighted({ node, addresses: urls });

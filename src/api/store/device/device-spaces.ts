@@ -121,7 +121,7 @@ export class DeviceSpaces<Space extends Loaded> extends Opaque implements Device
   }
 
   #rightsIn(name: string): string | undefined {
-    const claims = this.#signIn?.allClaims;
+    const claims = this.#signIn?.claims;
     return claims && JSON.stringify(grantIn(claims, name)?.prefixes ?? (this.#signIn?.isRevoked ? 'revoked' : null));
   }
 

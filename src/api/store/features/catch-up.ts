@@ -27,7 +27,7 @@ const CAUGHT_UP: CatchUp = { state: 'caught up', asOfMs: null };
 export function catchUp(
   { node, replica, storage }: LocalSpace,
   peers: () => PeersStatus,
-  isRightLost: () => boolean,
+  isRightLost = (): boolean => false,
 ): Feature {
   let storedMs = timeIn(storage.get(AS_OF_KEY));
   let asOfMs = storedMs;

@@ -8,6 +8,7 @@ import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { findMissingFiles } from '../../../runtime/files/missing.ts';
 import { backupOf } from '../../../runtime/backup/backup.ts';
 import { decodeSince } from '../../../runtime/backup/format.ts';
+import { spaceClosed } from '../../../core/cluster/space-name.ts';
 import type { Proven } from '../../../core/cluster/grants.ts';
 import type { Freshness } from '../../../core/replica/members/freshness.ts';
 import { freshnessOfCopy, isDialling } from '../../../core/spaces/freshness.ts';
@@ -36,7 +37,7 @@ import { lastSync } from './last-sync.ts';
 import { LocalSpace } from '../space/local-space.ts';
 import { SpaceApi } from '../space/space-api.ts';
 import type { Platform } from '../platform.ts';
-import { closedError, type SharedCopy, SpaceHandle } from './space-handle.ts';
+import { type SharedCopy, SpaceHandle } from './space-handle.ts';
 import { SpaceReadiness } from './space-readiness.ts';
 import { attachTrash, type TrashParts } from './trash.ts';
 import type { StoreHost } from '../space/store-host.ts';
@@ -272,7 +273,7 @@ export class SpaceCopy implements NodeCopy, SharedCopy {
     const { node, replica } = this.space;
     if (error === null && this.#isRunning)
       this.#keptIds.keep(this.name, replica.writerIds?.takeAll() ?? [], this.#state);
-    this.failure = error ?? (this.#hasHandles ? closedError(this.name) : UNLOADED);
+    this.failure = error ?? (this.#hasHandles ? spaceClosed(this.name) : UNLOADED);
     this.#ended();
     this.#storage.end(this.failure);
     node.end(this.failure);

@@ -3,6 +3,7 @@
  * listeners and waits, which end when it is closed.
  */
 import { HearsayError, hasCode } from '../../../../crdts/errors/error.ts';
+import { spaceClosed } from '../../../core/cluster/space-name.ts';
 import type { PresenceUpdate } from '../../../core/protocol/terms.ts';
 import type { Level } from '../../../core/quorum/levels.ts';
 import type { BackupOptions } from '../../../runtime/backup/backup.ts';
@@ -81,7 +82,7 @@ class HandleBackend implements SpaceBackend, HandleState {
   }
 
   checkOpen(): void {
-    if (this.isClosed) throw closedError(this.#copy.name);
+    if (this.isClosed) throw spaceClosed(this.#copy.name);
     if (this.#copy.failure !== undefined) throw this.#copy.failure;
   }
 
@@ -170,7 +171,7 @@ class HandleBackend implements SpaceBackend, HandleState {
     const { timeoutMs, signal } = options;
     signal?.throwIfAborted();
     const controller = new AbortController();
-    const end = (): void => controller.abort(signal?.aborted === true ? signal.reason : closedError(this.#copy.name));
+    const end = (): void => controller.abort(signal?.aborted === true ? signal.reason : spaceClosed(this.#copy.name));
     this.#enders.add(end);
     signal?.addEventListener('abort', end);
     try {
@@ -233,6 +234,3 @@ class HandleBackend implements SpaceBackend, HandleState {
     }
   }
 }
-
-export const closedError = (space: string): HearsayError =>
-  new HearsayError('StorageClosed', `The space ${JSON.stringify(space)} is closed. Open it again.`, { space });

@@ -21,7 +21,7 @@ import type { ExportedItem } from '../../../runtime/backup/export.ts';
 import { Node, now } from '../../../runtime/node/node.ts';
 import { checkScope } from '../../../runtime/node/scope.ts';
 import type { Replication } from '../../../runtime/node/write.ts';
-import type { Config } from '../../../runtime/options/options.ts';
+import { checkPrefixes, type Config } from '../../../runtime/options/options.ts';
 import { RELEASE } from '../../../runtime/options/release.ts';
 import { Emitter } from '../emitter.ts';
 import type { Feature } from '../features/feature.ts';
@@ -343,6 +343,13 @@ export class LocalSpace implements SpaceBackend {
     this.#moved();
     await synced;
     this.emitter.emitSafely('caughtUp');
+  }
+
+  /** See `Store.hold`. */
+  async hold(prefixes: readonly string[]): Promise<void> {
+    checkPrefixes('prefixes', prefixes, this.config.role);
+    this.node.change((replica, at) => replica.hold(prefixes, at));
+    await this.node.flushUnlessStalled();
   }
 
   get isReady(): boolean {

@@ -1,5 +1,5 @@
 /**
- * Dials a member for a leaf that was opened with `space`, and exchanges the preamble (protocol/space-preamble.ts). The
+ * Dials a member for a named space of a leaf, and exchanges the preamble (protocol/space-preamble.ts). The
  * dial succeeds only once a holder has answered, so the leaf's replica never sees any other connection.
  */
 import { HearsayError } from '../../../../crdts/errors/error.ts';

@@ -1,5 +1,5 @@
 /**
- * Serves the leaves that were opened with `space`.
+ * Serves the named spaces of leaves. Each arrives on a channel, or with `open({ space })` on a connection.
  *
  *     the port ─▶ handshake ─▶ request ─▶ rights in the space ─┬─▶ a serving holder: attach it to the space's replica
  *                                                              └─▶ any other member: relay.ts ─┐

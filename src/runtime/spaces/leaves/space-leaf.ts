@@ -1,6 +1,6 @@
 /**
- * What a leaf that was opened with `space` knows about its space: the holder list, the holders' addresses, and why
- * members refuse it. It learns all of that from the preamble of each connection (dial.ts).
+ * What a leaf knows about one of its named spaces: the holder list, the holders' addresses, and why members refuse
+ * it. It learns all of that from the preamble of each connection (dial.ts).
  *
  * ⚑ same-list: every open link was opened under the leaf's current list. An answer with a newer list closes the other
  * links. An answer whose list lacks an entry of the current one is refused while any link is open.
@@ -9,6 +9,7 @@
  * has ever seen, a member that lost its disk or a restored cluster could lock it out for good.
  */
 
+import type { HearsayError } from '../../../../crdts/errors/error.ts';
 import type { OrderedStore } from '../../../../crdts/ordered/store.ts';
 import type { MemberEntry } from '../../../core/cluster/membership.ts';
 import { grantIn, HISTORY_LOST, type SpaceAccess } from '../../../core/cluster/space-grants.ts';
@@ -58,6 +59,16 @@ export interface SpaceStatus {
   readonly refusal: { readonly code: string; readonly message: string } | null;
 }
 
+export interface SpaceLeafParts extends NetworkOptions {
+  /** Reports a change of the space's status. With `error`, the space will never sync again. */
+  readonly changed: (error?: HearsayError) => void;
+}
+
+export function deletedStatusOf(name: string): SpaceStatus {
+  const { code, message } = spaceDeleted(name);
+  return { name, state: 'deleted', refusal: { code, message } };
+}
+
 export class SpaceLeaf {
   /** For `ReplicaOptions.space`. */
   readonly options: ReturnType<typeof spaceOptions>;
@@ -73,7 +84,7 @@ export class SpaceLeaf {
   #spares: SpareMembers | undefined;
   /** Whether requests list the leaf's confirmed events (src/core/spaces/confirmed-events.ts). */
   #listsEvents = false;
-  #parts!: NetworkOptions;
+  #parts!: SpaceLeafParts;
   #network!: Network;
   #replica!: SpaceReplica;
 
@@ -116,7 +127,7 @@ export class SpaceLeaf {
   }
 
   /** Creates the leaf's network with `create`, so that all its connections are for the space. */
-  network(parts: NetworkOptions, create: (parts: NetworkOptions) => Network): Network {
+  network(parts: SpaceLeafParts, create: (parts: NetworkOptions) => Network): Network {
     this.#parts = parts;
     parts.node.change((replica) => (this.#replica = new SpaceReplica(replica as Replica)));
     if (this.#storage.get(TURNED_AWAY_KEY) !== undefined) {
@@ -137,7 +148,7 @@ export class SpaceLeaf {
   get status(): SpaceStatus {
     const name = this.#name;
     const refusal = this.#refusal;
-    if (refusal?.code === 'SpaceDeleted') return { name, state: 'deleted', refusal };
+    if (refusal?.code === 'SpaceDeleted') return deletedStatusOf(name);
     if (this.#links.size > 0) return { name, state: 'connected', refusal: null };
     return { name, state: refusal === null ? 'connecting' : 'refused', refusal };
   }
@@ -255,13 +266,12 @@ export class SpaceLeaf {
     this.#spares?.linkEnded();
     if (this.#refusal?.code === 'SpaceDeleted') return;
     if (code === 'SpaceDeleted') {
-      const error = spaceDeleted(this.#name);
-      this.#refusal = { code, message: error.message };
+      this.#refusal = { code, message };
       config.logger.warn({ space: this.#name }, 'the space was deleted; this leaf no longer syncs');
       void this.#network.stop();
       this.#setTurnedAway(false);
       this.#parts.node.keepAll(() => this.#replica.holdersChanged(now()));
-      return changed(error);
+      return changed(spaceDeleted(this.#name));
     }
     if (isRefusal(code) || code === 'AuthorizeFailed') this.#refusal = { code, message };
     if (JSON.stringify(this.status) !== before) changed();

@@ -134,8 +134,8 @@ describe('calls of the function', () => {
       const timer = setTimeout(() => failed(new HearsayError('WrongKey', 'refused')));
       return { cancel: () => clearTimeout(timer) };
     });
-    const node = { change() {}, keep() {}, flushUnlessStalled() {} } as unknown as Node;
-    await signIn.start(node, { changed() {}, redial: () => dial?.('', vi.fn(), vi.fn()) });
+    const node = { keep() {}, flushUnlessStalled() {} } as unknown as Node;
+    await signIn.start(node, { renewing() {}, changed() {}, redial: () => dial?.('', vi.fn(), vi.fn()) });
     await vi.advanceTimersByTimeAsync(10 * MINUTE_MS);
     signIn.stop();
     expect(token.mock.calls.length).toBeGreaterThan(5);
