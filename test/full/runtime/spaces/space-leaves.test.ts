@@ -277,6 +277,38 @@ test('after the deletion of its space, a leaf stops dialling and can export its 
   expect(await outcomeOf((await openLeaf(member, 'team:7')).ready())).toBe('SpaceDeleted');
 });
 
+test('a directory keeps a deleted space, with its unsent writes, through restarts and new tokens', async () => {
+  const [member] = await cluster();
+  const options = { dir: temporaryDir(), token: () => tokenFor('team:7') };
+  const first = await openLeaf(member, 'team:7', options);
+  await first.register('plan').set('sent');
+  await first.synced();
+  await first.pauseSync();
+  await first.register('draft').set('unsent');
+  await member.spaces.delete('team:7');
+  await first.resumeSync();
+  await until(() => first.status().space?.state === 'deleted');
+  await first.close();
+
+  const leaf = await openLeaf(member, 'team:7', options);
+  await until(() => leaf.status().space?.state === 'deleted');
+  const keys: string[] = [];
+  for await (const item of leaf.export()) keys.push(item.key);
+  expect(keys).toEqual(['draft', 'plan']);
+  expect(leaf.status().unsaved).toEqual({ unsent: 1, withheld: 0, refused: 0 });
+});
+
+test('signInNeeded has the rights in the space, not those in the default space', async () => {
+  const [member] = await cluster();
+  let token: string | null = tokenFor('team:7', { write: ['ann/'] });
+  const leaf = await openLeaf(member, 'team:7', { token: () => token });
+  await leaf.synced();
+  const needed = new Promise((resolve) => leaf.on('signInNeeded', resolve));
+  token = null;
+  await leaf.renewToken();
+  expect(await needed).toMatchObject({ reason: 'SignedOut', read: [''], write: [''] });
+});
+
 test('the status says that spaces are off, or that only one side has a key', async () => {
   const member = await openMember({ key });
   expect(await refusalOf(await openLeaf(member, 'team:7'))).toBe('SpacesOff');
