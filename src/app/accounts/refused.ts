@@ -161,8 +161,8 @@ function groupsOf(stored: readonly StoredRefusal[]): Groups {
 }
 
 /**
- * `slot` is the name of the field that holds the chunk (src/core/cluster/notices.ts). A member of an earlier release
- * leaves it empty and does not say what happened to the document, so its record never counts as a delete.
+ * `slot` is the name of the field that holds the chunk (src/core/cluster/notices.ts). It is empty in refusals that
+ * early releases have stored. Those do not say what happened to the document, so they never count as a delete.
  */
 const isDocumentDelete = ({ slot, value, isDropped }: StoredRefusal): boolean =>
   slot !== '' && value.length === 0 && !isDropped;

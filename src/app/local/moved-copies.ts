@@ -6,7 +6,7 @@
  *
  * A *move* gives a row another parent, and a *return* writes the row again from its copy
  * (src/app/accounts/erased-rows.ts). src/api/access/local.ts explains the local state. The bytes of `storedCopy` are a stored
- * format, which tabs of other releases read.
+ * format.
  */
 import { Reader, Writer } from '../../../crdts/encoding/bytes.ts';
 import { ID } from '../../../crdts/rows/row-layout.ts';

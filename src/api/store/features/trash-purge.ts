@@ -73,7 +73,7 @@ const SLICE_ROWS = 100;
 /** A row's documents may have more records than a batch holds. */
 const BATCH_EDITS = 2_000;
 
-/** How much later than the previous holder each one acts. The first may be of an earlier release, or lack the schema. */
+/** How much later than the previous holder each one acts. The first may lack the schema. */
 const TURN_MS = 60_000;
 const READ_TIMEOUT_MS = 10_000;
 

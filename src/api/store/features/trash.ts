@@ -29,7 +29,7 @@ const WAITING_CODES: readonly string[] = ['QuorumNotReached', 'NotReady'];
 /** Members that are on at different times delay a purge by days, which is no fault. */
 const UNHEARD_MS_MAX = 7 * 86_400_000;
 
-/** Whether a purge that waits is worth a warning: a member has not been heard for long, or runs a release that is never heard. */
+/** Whether a purge that waits is worth a warning: a member has not been heard for long. */
 export const isHolderMissed = ({ replica }: LocalSpace): boolean =>
   Date.now() - (replica.horizon?.heardMs ?? 0) > UNHEARD_MS_MAX;
 

@@ -2,8 +2,7 @@
  * The text of a watch's cursor: the space's tag, a feed position, and the leaf's eviction number.
  *
  * An eviction is no event, so a position does not show whether the reader knows of it. The number does (holding.ts). It
- * is written into the position as the dots of a reserved actor. Older releases therefore accept these cursors, and theirs
- * have the number 0.
+ * is written into the position as the dots of a reserved actor. A cursor without those dots has the number 0.
  *
  * A leaf *evicts* keys when it stops holding them. A *position* is a clock (src/core/replica/data/feed.ts). Apps store
  * cursors, so the format and the reserved actor's name must not change.
