@@ -5,7 +5,7 @@ import { gzipSync } from 'node:zlib';
 import { expect, test } from 'vitest';
 
 /** About 10 % above their sizes. They only catch accidents: raise one rather than move code. */
-const GZIP_BYTES_MAX = { seal: 32_000, agreement: 18_500, space: 23_500, spaces: 66_000 } as const;
+const GZIP_BYTES_MAX = { seal: 32_000, agreement: 18_500, space: 26_000, spaces: 66_000 } as const;
 
 const BUILD = fileURLToPath(new URL('../../../dist/browser/', import.meta.url));
 
