@@ -1,7 +1,7 @@
 /**
  * Measures the simulator's schedules per second on one core. Each has 3 replicas, at least 30 operations and 8 faults.
  */
-import { simulate } from '../../src/testing/index.ts';
+import { simulate } from '../../src/testing/core/simulate.ts';
 import { type Effort, type Figures, type Group, inChild, inTurns, type Row } from '../harness/harness.ts';
 
 const SIMULATOR = import.meta.url;

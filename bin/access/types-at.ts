@@ -1,5 +1,6 @@
 /** Finds the types stored at a key or field. It fetches only names, so the cost does not depend on the values' size. */
-import { keySegment, type Query } from '../../src/api/client/index.ts';
+import { keySegment } from '../../src/api/client/http.ts';
+import type { Query } from '../../src/api/client/index.ts';
 import { type SourceOptions, sourceOf } from './source.ts';
 
 /**

@@ -1,5 +1,6 @@
 /** `hearsay agreed`: reads and writes agreed keys. */
-import { keySegment, toJson } from '../../src/api/client/index.ts';
+import { keySegment } from '../../src/api/client/http.ts';
+import { toJson } from '../../src/api/client/index.ts';
 import { parseValue } from '../input/arguments.ts';
 import { connect } from '../access/client.ts';
 import { EXIT, Failure } from '../output/failure.ts';

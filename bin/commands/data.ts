@@ -1,5 +1,6 @@
 /** The commands that read values: `get` and `ls`. docs/reference/HTTP.md describes the responses. */
-import { ClientError, keySegment, type Query, type StoredDocument } from '../../src/api/client/index.ts';
+import { ClientError, type Query, type StoredDocument } from '../../src/api/client/index.ts';
+import { keySegment } from '../../src/api/client/http.ts';
 import { parseValue } from '../input/arguments.ts';
 import { jsonText } from '../output/controls.ts';
 import { apart, documentText, summary } from '../formats/documents.ts';

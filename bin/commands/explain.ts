@@ -1,5 +1,6 @@
 /** `hearsay explain KEY`: shows why a key has its value. Also implements its short form, `get --all-versions`. */
-import { type Explanation, keySegment, type Member } from '../../src/api/client/index.ts';
+import type { Explanation, Member } from '../../src/api/client/index.ts';
+import { keySegment } from '../../src/api/client/http.ts';
 import { jsonText } from '../output/controls.ts';
 import { EXIT, Failure } from '../output/failure.ts';
 import { namerOf } from '../formats/format.ts';

@@ -1,6 +1,7 @@
 /** `hearsay queue`: adds, claims, finishes and lists jobs. */
 import { hostname } from 'node:os';
-import { type AgreementReport, keySegment } from '../../src/api/client/index.ts';
+import type { AgreementReport } from '../../src/api/client/index.ts';
+import { keySegment } from '../../src/api/client/http.ts';
 import { parseValue } from '../input/arguments.ts';
 import { EXIT, Failure, usageFailure } from '../output/failure.ts';
 import { type Json, note, oneLine, print, printJson, valueCell } from '../output/output.ts';

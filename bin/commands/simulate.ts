@@ -1,19 +1,11 @@
-/** `hearsay simulate`: runs the simulator of hearsay/testing. A failed run prints how to reproduce it. */
-import {
-  AGREEMENT_PROFILES,
-  type AgreementSimulationReport,
-  formatAgreementReport,
-  formatReport,
-  formatSpacesReport,
-  parseSchedule,
-  PROFILE_NAMES,
-  type ProfileName,
-  type Report,
-  simulate as run,
-  simulateAgreement,
-  simulateSpaces,
-  SPACES_PROFILES,
-} from '../../src/testing/index.ts';
+/** `hearsay simulate`: runs the simulators of src/testing. A failed run prints how to reproduce it. */
+import { AGREEMENT_PROFILES, formatAgreementReport, simulateAgreement } from '../../src/testing/agreement/simulate.ts';
+import { formatReport, type Report, simulate as run } from '../../src/testing/core/simulate.ts';
+import { formatSpacesReport, simulateSpaces, SPACES_PROFILES } from '../../src/testing/spaces/simulate.ts';
+import { parseSchedule } from '../../src/testing/core/schedule.ts';
+import { PROFILE_NAMES } from '../../src/testing/core/profiles.ts';
+import type { ProfileName } from '../../src/testing/index.ts';
+import type { SeriesReport } from '../../src/testing/kit/series.ts';
 import { EXIT, usageFailure } from '../output/failure.ts';
 import { print, printJson } from '../output/output.ts';
 import { readText } from '../input/text-file.ts';
@@ -45,7 +37,7 @@ export async function simulate(options: SimulateOptions): Promise<void> {
     profile,
     onProgress: showProgress,
   };
-  const finish = async <Of extends Report | AgreementSimulationReport>(report: Of, format: (report: Of) => string) => {
+  const finish = async <Of extends Report | SeriesReport>(report: Of, format: (report: Of) => string) => {
     clearProgress();
     await (json ? printJson(jsonOf(report)) : print(format(report)));
     if (report.failures.length > 0) process.exitCode = EXIT.failed;
@@ -75,6 +67,6 @@ function clearProgress(): void {
   if (process.stderr.isTTY) process.stderr.write('\r\u001b[K');
 }
 
-function jsonOf({ counts, ...report }: Report | AgreementSimulationReport): object {
+function jsonOf({ counts, ...report }: Report | SeriesReport): object {
   return { ...report, elapsedMs: Math.round(report.elapsedMs), counts: Object.fromEntries(counts) };
 }

@@ -1,5 +1,6 @@
 /** `hearsay stock`: changes a stock, shows its shares, and reclaims those of a lost replica. */
-import { keySegment, type StockReport, type StockShare } from '../../src/api/client/index.ts';
+import { keySegment } from '../../src/api/client/http.ts';
+import type { StockReport, StockShare } from '../../src/api/client/index.ts';
 import { HolderSearch } from '../../src/api/diagnosis/holder-search.ts';
 import { holderName, isOutOfReach, MOVE_UNFINISHED, RECLAIM_RISK, stateText } from '../../src/api/diagnosis/stock.ts';
 import { counted } from '../../src/api/diagnosis/text.ts';

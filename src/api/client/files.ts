@@ -3,8 +3,7 @@ import { Opaque } from '../../../crdts/handles/opaque.ts';
 import { hasCode } from '../../../crdts/errors/error.ts';
 import { descriptionIn, FILE_BYTES_MAX, type FileDescription, fileTooLarge } from '../../core/protocol/files.ts';
 import type { Level, Page } from '../types/responses.ts';
-import { ClientError, truncated } from './http.ts';
-import { keySegment } from './places.ts';
+import { ClientError, keySegment, truncated } from './http.ts';
 import { type CallOptions, itemsOf, type PageOptions } from './requests.ts';
 import type { Sender } from './sender.ts';
 

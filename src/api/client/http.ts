@@ -123,7 +123,7 @@ export interface Answered<Answer> {
 }
 
 /** The port of a node whose address names none. */
-export const PORT_DEFAULT = 7717;
+const PORT_DEFAULT = 7717;
 const SILENCE_MS = 30_000;
 const ANSWER_BYTES_MAX = 32 * 2 ** 20;
 /** The size limit of an error response. A node never sends a larger one. */
@@ -444,6 +444,12 @@ export function encoded(text: string): string {
   // A lone surrogate has no UTF-8 encoding.
   if (/\p{Surrogate}/u.test(text)) throw new ClientError('InvalidValue', 'Text has a lone surrogate.');
   return encodeURIComponent(text);
+}
+
+/** Encodes a key as a URL path segment. A leading `~` escapes `.`, `..` and the empty key (docs/backend/HTTP-API.md). */
+export function keySegment(key: string): string {
+  const needsMark = key === '' || key === '.' || key === '..' || key.startsWith('~');
+  return encoded(needsMark ? `~${key}` : key);
 }
 
 /** Encodes the id of a member or a token. No id has a slash, and a proxy must not turn one into another route. */

@@ -105,7 +105,6 @@ export type { ServerEvent } from './events.ts';
 export {
   type BiasOption,
   type DeleteOptions,
-  keySegment,
   type ReadOptions,
   type RemoteCounter,
   type RemoteFlag,
@@ -135,8 +134,6 @@ export {
   type Fetch,
   type FetchInit,
   type FetchResponse,
-  nodeUrl,
-  PORT_DEFAULT,
   type Query,
   type SendOptions,
 } from './http.ts';

@@ -9,7 +9,7 @@ import { itemsOfFields } from '../../../crdts/lists/list-fields.ts';
 import type { Storable, Value } from '../../../crdts/encoding/value.ts';
 import type { StockReport } from '../../core/inspect/stock/stocks.ts';
 import type { Copies, Level, ListedField, Page, StoredDocument, Thing, TypeName, Written } from '../types/responses.ts';
-import { ClientError, encoded, type Query } from './http.ts';
+import { ClientError, keySegment, type Query } from './http.ts';
 import { type CallOptions, itemsOf, type PageOptions, type Requests } from './requests.ts';
 
 interface WaitOptions extends CallOptions {
@@ -56,12 +56,6 @@ export interface BiasOption {
    * one key are separate values.
    */
   readonly wins?: 'on' | 'off' | undefined;
-}
-
-/** Encodes a key as a URL path segment. A leading `~` escapes `.`, `..` and the empty key (docs/backend/HTTP-API.md). */
-export function keySegment(key: string): string {
-  const needsMark = key === '' || key === '.' || key === '..' || key.startsWith('~');
-  return encoded(needsMark ? `~${key}` : key);
 }
 
 interface Address {

@@ -10,11 +10,11 @@ import type { FieldEdit } from '../../../crdts/rows/row-layout.ts';
 import type { Value } from '../../../crdts/encoding/value.ts';
 import { withOwnSignal } from '../../platform/system/abort.ts';
 import { type BatchOperation, type RowOperation, sendBatch } from './batch.ts';
-import { ClientError } from './http.ts';
+import { ClientError, keySegment } from './http.ts';
 import { fromAnswer, type Json, toJson } from '../http/json.ts';
 import type { IndexAnswer, IndexRequest } from '../types/api-indexes.ts';
 import type { Page, TypeName, Written } from '../types/responses.ts';
-import { type DeleteOptions, keySegment, type ReadOptions, RemotePlace, write, type WriteOptions } from './places.ts';
+import { type DeleteOptions, type ReadOptions, RemotePlace, write, type WriteOptions } from './places.ts';
 import { itemsOf, type Requests } from './requests.ts';
 
 export interface ListedRow {

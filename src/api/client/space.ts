@@ -25,7 +25,6 @@ import { eventsOf, type ServerEvent } from './events.ts';
 import { RemoteFiles } from './files.ts';
 import {
   type BiasOption,
-  keySegment,
   type RemoteCounter,
   type RemoteFlag,
   type RemoteList,
@@ -45,7 +44,7 @@ import {
   type Requests,
   SessionRequests,
 } from './requests.ts';
-import { type Query, type SendOptions, truncated } from './http.ts';
+import { keySegment, type Query, type SendOptions, truncated } from './http.ts';
 import { RemoteRows } from './rows.ts';
 import type { Sender } from './sender.ts';
 import { ask } from './waits.ts';

@@ -4,7 +4,8 @@
  */
 import { isListField } from '../../../crdts/lists/list-fields.ts';
 import { isStockField } from '../../../crdts/stocks/stock-path.ts';
-import { type RemoteSpace, keySegment, type SendOptions, type TypeName, type Value } from '../../api/client/index.ts';
+import type { RemoteSpace, SendOptions, TypeName, Value } from '../../api/client/index.ts';
+import { keySegment } from '../../api/client/http.ts';
 import type { Params } from '../router.ts';
 
 /** The types of the HTTP API, which include lists, documents and stocks. */

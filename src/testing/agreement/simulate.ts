@@ -1,5 +1,5 @@
 /** Runs the simulation of agreement for a series of seeds, and reports what it reached and what failed. */
-import { formatSeries, runSeries, type SeriesFailure, type SeriesOptions, type SeriesReport } from '../kit/series.ts';
+import { formatSeries, runSeries, type SeriesOptions, type SeriesReport } from '../kit/series.ts';
 import { FAULTS, Faults } from './faults.ts';
 import { LeafViews } from './leaf-views.ts';
 import { SCENARIOS } from './scenarios.ts';
@@ -117,10 +117,6 @@ const PROFILES: Readonly<Record<string, (world: World) => Promise<void>>> = {
 
 /** `mixed`, `storm`, `leaves`, `wan`, and the scenarios that each aim at one rule. */
 export const AGREEMENT_PROFILES: readonly string[] = Object.keys(PROFILES);
-
-export type AgreementSimulationOptions = SeriesOptions;
-export type AgreementFailure = SeriesFailure;
-export type AgreementSimulationReport = SeriesReport;
 
 /** Shortens the members' node ids to A, B, C and so on. */
 export const shortened = (text: string): string =>

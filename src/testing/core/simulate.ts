@@ -4,7 +4,7 @@
  * replica code was reached.
  *
  * The counts show whether the tests themselves are adequate. If no schedule reaches the branch that implements a rule
- * in docs/internals/RULES.md, that rule is untested. A full run therefore fails if any count is zero (`missingFrom`).
+ * in docs/internals/RULES.md, that rule is untested. test/daily/testing/simulator.test.ts therefore fails if any count is zero.
  */
 import { failureOf, type SimulationFailure } from '../kit/failure.ts';
 import { excusedIn } from '../kit/excuses.ts';
@@ -33,8 +33,6 @@ export interface SimulateOptions {
   /** Called after every 100 random runs. */
   readonly onProgress?: ((done: number, elapsedMs: number) => void) | undefined;
   readonly create?: RunOptions['create'];
-  /** Returns the real time in ms. Default: `performance.now`. */
-  readonly nowMs?: (() => number) | undefined;
 }
 
 export interface Failure {
@@ -68,7 +66,7 @@ const PROGRESS_RUNS = 100;
 
 /** Runs random schedules. The report has one `Failure` per failed run. */
 export function simulate(options: SimulateOptions): Report {
-  const nowMs = options.nowMs ?? (() => performance.now());
+  const nowMs = (): number => performance.now();
   const startMs = nowMs();
   const { seed, budgetMs = Number.POSITIVE_INFINITY, failuresMax = 1 } = options;
   const runsMax = options.runs ?? (options.budgetMs === undefined ? RUNS : Number.POSITIVE_INFINITY);
@@ -185,15 +183,6 @@ export const BRANCHES: readonly string[] = [
   'verdict: down',
   'verdict: alive',
 ];
-
-const FAULTS_OF_LARGE_CLUSTERS: readonly string[] = ['pause-neighbours', 'starve'];
-
-/** Returns the faults and branches that no schedule reached. It leaves out the faults that only the profiles `large` and `larger` have. */
-export function missingFrom({ counts }: Report): string[] {
-  return [...FAULTS, ...BRANCHES].filter(
-    (name) => (counts.get(name) ?? 0) === 0 && !FAULTS_OF_LARGE_CLUSTERS.includes(name),
-  );
-}
 
 /** Formats a report as text: the failures with their traces, the totals, and the histogram. */
 export function formatReport(report: Report): string {

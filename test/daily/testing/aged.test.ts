@@ -6,15 +6,11 @@ import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { buildAgedStore, VISITS } from '../../../bench/storage/aged-store.ts';
 import { open } from '../../../src/index.ts';
 import { Feed } from '../../../src/core/replica/data/feed.ts';
-import {
-  formatSchedule,
-  parseSchedule,
-  type ProfileName,
-  randomSchedule,
-  runSchedule,
-  type Schedule,
-  simulate,
-} from '../../../src/testing/index.ts';
+import { formatSchedule, parseSchedule, type Schedule } from '../../../src/testing/core/schedule.ts';
+import type { ProfileName } from '../../../src/testing/index.ts';
+import { randomSchedule } from '../../../src/testing/core/random-schedule.ts';
+import { runSchedule } from '../../../src/testing/core/run.ts';
+import { simulate } from '../../../src/testing/core/simulate.ts';
 import type { Step } from '../../../src/testing/core/schedule.ts';
 import { EFFORT, isDefaultSeed, isThorough, SEED } from '../../support/effort.ts';
 

@@ -1,6 +1,6 @@
 /** Simulated clusters that take minutes. test/full/testing/quiet-links.test.ts has the smaller ones. */
 import { expect, test } from 'vitest';
-import { formatFailure, simulate } from '../../../src/testing/index.ts';
+import { formatFailure, simulate } from '../../../src/testing/core/simulate.ts';
 import { excuseAll } from '../../support/test-app/excuses.ts';
 import { onCluster, wait } from '../../support/replicas/large-cluster.ts';
 

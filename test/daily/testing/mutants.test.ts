@@ -10,7 +10,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
-import type * as testing from '../../../src/testing/index.ts';
+import type { Schedule } from '../../../src/testing/core/schedule.ts';
 import { bundleSources } from '../../support/mutants/bundled-mutants.ts';
 import type * as simulator from '../../support/mutants/mutated-simulator.ts';
 import { MUTANTS, type Mutant } from '../../support/mutants/mutants.ts';
@@ -28,7 +28,7 @@ const CATCHERS = JSON.parse(
 ) as Readonly<Record<string, string>>;
 
 /** The scripts and the kept schedules, by the names that `CATCHERS` uses. */
-const byName = (scripts: readonly testing.Schedule[]): Map<string | undefined, testing.Schedule> =>
+const byName = (scripts: readonly Schedule[]): Map<string | undefined, Schedule> =>
   new Map([...scripts.map((script) => [script.name, script] as const), ...KEPT]);
 
 /** Throws if a patch does not apply to the current source. */

@@ -1,20 +1,14 @@
 /** The simulator on random schedules. In `npm run test:daily`, they and the scripts must reach every fault and branch. */
 import { describe, expect, test } from 'vitest';
 import { SimulatedDisk } from '../../../src/testing/core/disk.ts';
-import {
-  formatFailure,
-  formatReport,
-  formatSchedule,
-  missingFrom,
-  parseSchedule,
-  PROFILE_NAMES,
-  randomSchedule,
-  runSchedule,
-  SCRIPTS,
-  shrink,
-  simulate,
-  testConvergence,
-} from '../../../src/testing/index.ts';
+import { formatFailure, formatReport, BRANCHES, simulate } from '../../../src/testing/core/simulate.ts';
+import { FAULTS, formatSchedule, parseSchedule } from '../../../src/testing/core/schedule.ts';
+import { PROFILE_NAMES } from '../../../src/testing/core/profiles.ts';
+import { randomSchedule } from '../../../src/testing/core/random-schedule.ts';
+import { runSchedule } from '../../../src/testing/core/run.ts';
+import { SCRIPTS } from '../../../src/testing/core/scripts.ts';
+import { shrink } from '../../../src/testing/core/shrink.ts';
+import { testConvergence } from '../../../src/testing/index.ts';
 import { isDefaultSeed, isThorough, runs, SEED } from '../../support/effort.ts';
 import { excuseAll } from '../../support/test-app/excuses.ts';
 
@@ -22,6 +16,8 @@ import { excuseAll } from '../../support/test-app/excuses.ts';
 const RANDOM_RUNS = runs(isThorough ? 400 : 60);
 /** The branches of the guard come up once in a thousand schedules, but once in thirty of the profile `rot`. */
 const ROT_RUNS = isThorough ? runs(40) : 0;
+/** Only the profiles `large` and `larger` have these faults. */
+const OF_LARGE_CLUSTERS: readonly string[] = ['pause-neighbours', 'starve'];
 
 describe('random schedules', () => {
   test(`keep all invariants, in ${RANDOM_RUNS} runs`, { timeout: 500 * RANDOM_RUNS + 60_000 }, () => {
@@ -29,7 +25,10 @@ describe('random schedules', () => {
     const report = excuseAll(simulate({ seed: SEED, runs: RANDOM_RUNS, kept: [...SCRIPTS, ...rot] }));
     console.log(formatReport(report));
     expect(report.failures.map(formatFailure).join('\n')).toBe('');
-    if (isThorough && isDefaultSeed) expect(missingFrom(report)).toEqual([]);
+    const missing = [...FAULTS, ...BRANCHES].filter(
+      (name) => !report.counts.get(name) && !OF_LARGE_CLUSTERS.includes(name),
+    );
+    if (isThorough && isDefaultSeed) expect(missing).toEqual([]);
   });
 
   // aged.test.ts has the long profiles. `larger` takes minutes, and differs from `large` only in its size.

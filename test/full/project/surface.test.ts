@@ -1,15 +1,17 @@
 /**
  * The public surface, as text files in surface/: exports, types, commands and flags, routes, error codes and profiles.
  *
- * Programs written against a release must keep working, so a line may be added but not removed. After adding to the surface, run
- * `npx vitest run test/full/project/surface.test.ts -u` and review the difference.
+ * A program that follows the manual must keep working, so a line that a guide shows is not removed or changed. Another line may go if it
+ * only exposes internals, and the changelog then lists it. After any change, run `npx vitest run test/full/project/surface.test.ts -u`
+ * and review the difference.
  */
 import { expect, test } from 'vitest';
 import { createProgram } from '../../../bin/program.ts';
 import { codesOf } from '../../../src/api/http/openapi.ts';
 import { statusOfCode } from '../../../src/api/http/problem.ts';
 import { ROUTES } from '../../../src/api/http/routes.ts';
-import { AGREEMENT_PROFILES, SPACES_PROFILES } from '../../../src/testing/index.ts';
+import { AGREEMENT_PROFILES } from '../../../src/testing/agreement/simulate.ts';
+import { SPACES_PROFILES } from '../../../src/testing/spaces/simulate.ts';
 import { commandsOf } from '../../support/processes/command-tree.ts';
 import { entryPoints, publicTypes } from '../../support/releases/public-types.ts';
 

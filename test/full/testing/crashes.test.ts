@@ -1,14 +1,9 @@
 /** Whatever ends a simulated run, the report names the seed and says how to repeat it. */
 import { expect, test } from 'vitest';
-import {
-  formatReport,
-  randomSchedule,
-  type Schedule,
-  simulate,
-  testAgreement,
-  testApp,
-  testConvergence,
-} from '../../../src/testing/index.ts';
+import { formatReport, simulate } from '../../../src/testing/core/simulate.ts';
+import { randomSchedule } from '../../../src/testing/core/random-schedule.ts';
+import type { Schedule } from '../../../src/testing/core/schedule.ts';
+import { testAgreement, testApp, testConvergence } from '../../../src/testing/index.ts';
 import { formatSeries, runSeries } from '../../../src/testing/kit/series.ts';
 import { Timeline } from '../../../src/testing/kit/timeline.ts';
 

@@ -4,7 +4,9 @@ import type { Cluster } from '../../../src/testing/core/cluster.ts';
 import type { Setup } from '../../../src/testing/core/schedule.ts';
 import { SimulatedStore } from '../../../src/testing/core/simulated-store.ts';
 import { takeStep } from '../../../src/testing/core/run.ts';
-import { formatFailure, runSchedule, simulate, type Step } from '../../../src/testing/index.ts';
+import { formatFailure, simulate } from '../../../src/testing/core/simulate.ts';
+import { runSchedule } from '../../../src/testing/core/run.ts';
+import type { Step } from '../../../src/testing/core/schedule.ts';
 import { runs, SEED } from '../../support/effort.ts';
 import { excuseAll } from '../../support/test-app/excuses.ts';
 

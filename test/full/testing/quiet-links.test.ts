@@ -2,7 +2,8 @@
 import { describe, expect, test } from 'vitest';
 import { contactOf } from '../../../src/api/diagnosis/contact.ts';
 import type { Status } from '../../../src/api/client/index.ts';
-import { formatFailure, simulate, type Step } from '../../../src/testing/index.ts';
+import { formatFailure, simulate } from '../../../src/testing/core/simulate.ts';
+import type { Step } from '../../../src/testing/core/schedule.ts';
 import { excuseAll } from '../../support/test-app/excuses.ts';
 import { onCluster, set, type Stage, wait } from '../../support/replicas/large-cluster.ts';
 

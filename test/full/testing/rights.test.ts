@@ -2,7 +2,9 @@
 import { describe, expect, test } from 'vitest';
 import { withheldIn } from '../../../src/api/store/space/withheld-items.ts';
 import type { Cluster } from '../../../src/testing/core/cluster.ts';
-import { formatFailure, runSchedule, type Schedule, simulate, type Step } from '../../../src/testing/index.ts';
+import { formatFailure, simulate } from '../../../src/testing/core/simulate.ts';
+import { runSchedule } from '../../../src/testing/core/run.ts';
+import type { Schedule, Step } from '../../../src/testing/core/schedule.ts';
 import { hasUnconfirmed } from '../../../src/testing/core/rights.ts';
 import { takeStep } from '../../../src/testing/core/run.ts';
 import type { SimulatedNode } from '../../../src/testing/core/simulated-node.ts';

@@ -1,6 +1,8 @@
 /** A few runs of each simulator, for every change. test/daily/testing has the long ones, and the mutants. */
 import { expect, test } from 'vitest';
-import { simulate, simulateAgreement, simulateSpaces } from '../../../src/testing/index.ts';
+import { simulate } from '../../../src/testing/core/simulate.ts';
+import { simulateAgreement } from '../../../src/testing/agreement/simulate.ts';
+import { simulateSpaces } from '../../../src/testing/spaces/simulate.ts';
 
 /** The daily runs begin at 1 and 1,000. */
 const seed = 5_000;

@@ -1,13 +1,8 @@
 /** Stocks in the simulator. src/testing/core/stocks.ts and stock-checks.ts have the invariants. */
 import { describe, expect, test } from 'vitest';
-import {
-  formatFailure,
-  type RunResult,
-  runSchedule,
-  type Schedule,
-  simulate,
-  type Step,
-} from '../../../src/testing/index.ts';
+import { formatFailure, simulate } from '../../../src/testing/core/simulate.ts';
+import { type RunResult, runSchedule } from '../../../src/testing/core/run.ts';
+import type { Schedule, Step } from '../../../src/testing/core/schedule.ts';
 import { isDefaultSeed, runs, SEED } from '../../support/effort.ts';
 import { excuseAll } from '../../support/test-app/excuses.ts';
 

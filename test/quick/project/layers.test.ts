@@ -114,6 +114,11 @@ const READERS = ['src/core/schema/catalog.ts', 'src/core/schema/described-field.
 /** And these, so that a command finds the owner's token without loading the library. */
 const OWNER = ['src/api/store/as-owner.ts', 'src/platform/auth/owner.ts'];
 
+/** And this one, so that commands build URLs as the client does. */
+const URLS = 'src/api/client/http.ts';
+/** And the simulators of hearsay itself, which only `hearsay simulate` offers to users. */
+const SIMULATORS = 'src/testing/';
+
 /** These create a replica's components, or declare them. They may import any feature. */
 const WIRING = [
   'src/core/replica/components.ts',
@@ -238,7 +243,7 @@ function mayReach(path: string, layer: number, imported: string): boolean {
   const target = posix.join(posix.dirname(path), imported);
   if (
     path.startsWith('bin/') &&
-    [DIAGNOSIS, TEXT, DISK_SPACE, ADDRESSES, SEALED_HTTP, ...OWNER, ...READERS].some((folder) =>
+    [DIAGNOSIS, TEXT, DISK_SPACE, ADDRESSES, SEALED_HTTP, URLS, SIMULATORS, ...OWNER, ...READERS].some((folder) =>
       target.startsWith(folder),
     )
   )

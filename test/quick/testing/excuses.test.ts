@@ -1,6 +1,6 @@
 /** A check that tolerates a known fault counts it by its id, and only if the run has met it. */
 import { expect, test } from 'vitest';
-import { formatReport, type Report, simulate } from '../../../src/testing/index.ts';
+import { formatReport, type Report, simulate } from '../../../src/testing/core/simulate.ts';
 import { excuse, excuseAll, takeExcuses } from '../../support/test-app/excuses.ts';
 import { KEPT } from '../../support/replicas/schedules.ts';
 

@@ -1,6 +1,7 @@
 /** The simulator over the real replica: the schedules that once failed, and the scripts for rare branches. */
 import { describe, expect, test } from 'vitest';
-import { runSchedule, SCRIPTS } from '../../../src/testing/index.ts';
+import { runSchedule } from '../../../src/testing/core/run.ts';
+import { SCRIPTS } from '../../../src/testing/core/scripts.ts';
 import { KEPT } from '../../support/replicas/schedules.ts';
 
 describe('saved schedules', () => {

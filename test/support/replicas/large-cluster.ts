@@ -4,7 +4,8 @@ import type { Cluster } from '../../../src/testing/core/cluster.ts';
 import { LAN } from '../../../src/testing/core/profiles.ts';
 import { takeStep } from '../../../src/testing/core/run.ts';
 import type { Setup } from '../../../src/testing/core/schedule.ts';
-import { runSchedule, type Step } from '../../../src/testing/index.ts';
+import { runSchedule } from '../../../src/testing/core/run.ts';
+import type { Step } from '../../../src/testing/core/schedule.ts';
 
 export const wait = (ms: number): Step => ({ do: 'wait', ms });
 export const set = (node: number, at: string, value: number): Step => ({

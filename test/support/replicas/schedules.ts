@@ -4,7 +4,7 @@
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import { parseSchedule, type Schedule } from '../../../src/testing/index.ts';
+import { parseSchedule, type Schedule } from '../../../src/testing/core/schedule.ts';
 
 const folder = new URL('../../schedules/', import.meta.url);
 

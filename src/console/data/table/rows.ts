@@ -4,14 +4,8 @@
  * A store need not have a schema, so this recognises the rows of a collection by their fields
  * (src/app/collections/schema/definition.ts). Like a collection, it hides what remains of an edit that met a delete.
  */
-import {
-  type Json,
-  keySegment,
-  type Page,
-  type RemoteSpace,
-  type TypeName,
-  type Value,
-} from '../../../api/client/index.ts';
+import type { Json, Page, RemoteSpace, TypeName, Value } from '../../../api/client/index.ts';
+import { keySegment } from '../../../api/client/http.ts';
 import { fromAnswer } from '../../../api/http/json.ts';
 import type { DescribedCollection } from '../../../core/schema/catalog.ts';
 import type { DescribedField } from '../../../core/schema/described-field.ts';

@@ -27,13 +27,12 @@ import {
   type Fetch,
   type Interruption,
   type ListedToken,
-  nodeUrl,
-  PORT_DEFAULT as CLIENT_PORT,
   type Status,
   type Value,
   type WatchItem,
   type WatchOptions,
 } from '../../../../src/api/client/index.ts';
+import { nodeUrl } from '../../../../src/api/client/http.ts';
 import { eventsOf } from '../../../../src/api/client/events.ts';
 import {
   generateKey,
@@ -545,7 +544,7 @@ describe('a server that is not a working node', () => {
   });
 
   test('a URL without a port gets the default port of a node', () => {
-    expect(CLIENT_PORT).toBe(PORT_DEFAULT);
+    expect(nodeUrl('localhost').port).toBe(String(PORT_DEFAULT));
     expect(nodeUrl('nas.lan').href).toBe('http://nas.lan:7717/');
     expect(nodeUrl('https://nas.lan/hearsay').href).toBe('https://nas.lan/hearsay');
   });

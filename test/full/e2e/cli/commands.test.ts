@@ -13,7 +13,8 @@ import { parseNodeUrl } from '../../../../bin/access/client.ts';
 import { failureOf } from '../../../../bin/output/failure.ts';
 import { createProgram } from '../../../../bin/program.ts';
 import { commandsOf } from '../../../support/processes/command-tree.ts';
-import { Client, ClientError, keySegment } from '../../../../src/api/client/index.ts';
+import { Client, ClientError } from '../../../../src/api/client/index.ts';
+import { keySegment } from '../../../../src/api/client/http.ts';
 import { prettyLine } from '../../../../bin/output/logging.ts';
 import { hasColour, table } from '../../../../bin/output/output.ts';
 import {
