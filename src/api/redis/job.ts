@@ -53,9 +53,9 @@ export class Job {
   step(): Result | undefined {
     const requests = this.#requests;
     const keys = this.#exclusiveKeys;
-    const { parts } = this.#keyspace;
+    const { space, permits } = this.#keyspace;
     if (keys !== undefined && this.#claim === undefined) {
-      this.#claim = parts.permits.claim(parts, keys);
+      this.#claim = permits.claim(space, keys);
       if (this.#claim !== undefined) return { reply: undefined, written: this.#claim.ready };
     }
     const transaction = this.#keyspace.begin();
@@ -67,16 +67,16 @@ export class Job {
       if (!(error instanceof Again)) throw error;
       this.#attemptCount++;
       if (this.#attemptCount > ATTEMPTS_MAX) throw tooMuchWork();
-      if (error.expiredKey !== undefined) this.#keyspace.removeExpired(error.expiredKey);
+      if (error.expiredKey !== undefined) space.removeExpired(error.expiredKey);
       return undefined;
     }
     const isWrite = Array.isArray(requests)
       ? requests.some(({ command }) => command.isWrite)
       : requests.command.isWrite;
     if (!isWrite) return reply === undefined ? undefined : { reply };
-    const written = this.#keyspace.commit(transaction);
+    const written = space.commit(transaction);
     if (keys !== undefined && transaction.hasWritten)
-      parts.permits.wrote(parts, keys, () => transaction.edits.map(({ path }) => path));
+      permits.wrote(space, keys, () => transaction.edits.map(({ path }) => path));
     if (reply === undefined) {
       this.#attemptCount = 0;
       this.#hasDeleted ||= transaction.hasWritten;

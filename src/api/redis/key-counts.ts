@@ -6,8 +6,8 @@
  *
  * All background pages together take at most a fifth of the node's time. A result is reused for 20 times as long as its pages took.
  */
-import type { Replica } from '../../core/replica/replica.ts';
 import { keysUnder } from './commands/keys.ts';
+import type { SpaceCopy } from './contract.ts';
 import { Key } from './data/key.ts';
 import type { Keyspace } from './data/keyspace.ts';
 import { Again } from './data/transaction.ts';
@@ -30,20 +30,20 @@ const NONE: KeyCount = { keys: 0, expires: 0 };
 
 export class KeyCounts {
   /** By the prefixes that the client may read. */
-  readonly #counts = new WeakMap<Replica, Map<string, Count>>();
+  readonly #counts = new WeakMap<SpaceCopy, Map<string, Count>>();
   /** The counts in progress, in the order in which they are next. */
   readonly #running = new Map<Count, Keyspace>();
   #timer: NodeJS.Timeout | undefined;
 
   /** Returns the last result, or what the count in progress has found if that is more. */
   of(keyspace: Keyspace): KeyCount {
-    const { replica, caller } = keyspace.parts;
-    const counts = this.#counts.get(replica) ?? new Map<string, Count>();
-    const name = JSON.stringify(caller.prefixes);
+    const { copy, prefixes } = keyspace.space;
+    const counts = this.#counts.get(copy) ?? new Map<string, Count>();
+    const name = JSON.stringify(prefixes);
     const count = counts.get(name) ?? new Count();
     if (counts.size >= COUNTS_MAX) counts.clear();
     if (this.#running.size >= COUNTS_MAX) this.#running.clear();
-    this.#counts.set(replica, counts.set(name, count));
+    this.#counts.set(copy, counts.set(name, count));
     if (!this.#running.has(count) && count.isDue) this.#advance(count, keyspace);
     return count.best;
   }
@@ -107,7 +107,7 @@ class Count {
   #countPage(keyspace: Keyspace): boolean {
     const transaction = keyspace.begin();
     let visitedCount = 0;
-    for (const [name, prefix] of keysUnder(transaction, keyspace.parts.caller.prefixes ?? [''], this.#after)) {
+    for (const [name, prefix] of keysUnder(transaction, keyspace.space.prefixes ?? [''], this.#after)) {
       const key = new Key(transaction, prefix);
       const { keys, expires } = this.#found;
       if (key.has()) this.#found = { keys: keys + 1, expires: expires + Number(key.ttlMs() !== undefined) };

@@ -9,7 +9,7 @@ import { Clock } from '../../../crdts/causality/clock.ts';
 import type { Actor } from '../../../crdts/causality/dot.ts';
 import { fromByteString, type Reader, toByteString, type Writer } from '../../../crdts/encoding/bytes.ts';
 import type { Path } from '../../../crdts/encoding/path.ts';
-import type { Engine } from '../../../crdts/engine/engine.ts';
+import type { SpaceCopy } from './contract.ts';
 
 /** The records that a permit names. With the longest paths, they fill half of a tunnel's message. */
 const BUCKET_PATHS_MAX = 32;
@@ -38,14 +38,15 @@ export class LastWrites {
   #pathCount = 0;
 
   /** Call right after a write to `paths`. Without `buckets`, it counts for all of them. */
-  note(space: string, engine: Engine, buckets: ReadonlySet<number> | undefined, paths: () => readonly Path[]): void {
-    const { actor } = engine;
+  note(space: string, copy: SpaceCopy, buckets: ReadonlySet<number> | undefined, paths: () => readonly Path[]): void {
+    const { actor } = copy;
     if (actor === null) return;
     const writes = this.#of(space, actor);
-    writes.last = engine.clock.max(actor);
+    writes.last = copy.lastEventOf(actor);
     if (buckets === undefined) return void (writes.floor = writes.last);
     const all = paths();
-    const latest = all.length > BUCKET_PATHS_MAX ? [] : all.map((path) => [path, lastAt(engine, path, actor)] as const);
+    const latest =
+      all.length > BUCKET_PATHS_MAX ? [] : all.map((path) => [path, copy.lastEventOf(actor, path)] as const);
     for (const index of buckets) {
       const bucket = writes.buckets.get(index) ?? { floor: 0, paths: new Map<Path, number>() };
       writes.buckets.set(index, bucket);
@@ -99,13 +100,6 @@ export class LastWrites {
   }
 }
 
-/** Returns the number of the actor's latest event at the path. */
-function lastAt(engine: Engine, path: Path, actor: Actor): number {
-  const record = engine.read(path);
-  const own = (record.liveOf?.(actor) ?? record.entries).filter((entry) => entry.actor === actor);
-  return own.length > 0 ? Math.max(...own.map(({ n }) => n)) : engine.clock.max(actor);
-}
-
 /** Reads the rest of the message. Throws `Malformed`. */
 export function readWrites(reader: Reader): Writes {
   const older = Clock.read(reader);
@@ -115,13 +109,5 @@ export function readWrites(reader: Reader): Writes {
 }
 
 /** An event has also arrived if a record that has replaced it has. */
-export function haveArrived({ older, latest }: Writes, engine: Engine): boolean {
-  const isHere = ({ path, dot }: Writes['latest'][number]): boolean => {
-    if (engine.clock.contains(dot)) return true;
-    const coverage = engine.coverage(engine.read(path), path);
-    let isCovered = true;
-    dot.forEach((actor, n) => (isCovered &&= coverage.has(actor, n)));
-    return isCovered;
-  };
-  return engine.clock.contains(older) && latest.every(isHere);
-}
+export const haveArrived = ({ older, latest }: Writes, copy: SpaceCopy): boolean =>
+  copy.hasEvents(older) && latest.every(({ path, dot }) => copy.hasEvents(dot, path));

@@ -5,6 +5,7 @@
  * The wait has limits, because a member must also serve while it is cut off. Once it is over, it does not begin again.
  */
 import { CATCH_UP_MS } from '../../runtime/node/limits.ts';
+import type { RedisStore } from './contract.ts';
 import { RedisError } from './replies.ts';
 
 /** How long a member looks for another one. */
@@ -14,28 +15,18 @@ const SEARCH_MS = 5_000;
 export const loadingError = (): RedisError =>
   new RedisError('LOADING This member is catching up with the others. Retry, or use another one');
 
-export interface LoadingParts {
-  /** True if the member was started alone, or has caught up with those that are on. */
-  readonly isReady: () => boolean;
-  readonly isConnected: () => boolean;
-  /**
-   * True while it may lack acknowledged writes, as a new or restored member may (`isBehind` in
-   * src/core/replica/members/catch-up.ts).
-   */
-  readonly isBehind: () => boolean;
-}
-
 /** Returns a function that tells whether the member is still loading. */
-export function watchLoading({ isReady, isConnected, isBehind }: LoadingParts): () => boolean {
+export function watchLoading(store: RedisStore): () => boolean {
   const beginMs = performance.now();
   let connectedMs = beginMs;
-  let isLoading = !isReady() || isConnected();
+  let isLoading = !store.isReady() || store.isConnected();
   return () => {
     if (!isLoading) return false;
     const nowMs = performance.now();
     // A link that drops while the member catches up starts another search.
-    if (isConnected()) connectedMs = nowMs;
-    isLoading = (!isReady() || isBehind()) && nowMs - connectedMs < SEARCH_MS && nowMs - beginMs < CATCH_UP_MS;
+    if (store.isConnected()) connectedMs = nowMs;
+    isLoading =
+      (!store.isReady() || store.isBehind()) && nowMs - connectedMs < SEARCH_MS && nowMs - beginMs < CATCH_UP_MS;
     return isLoading;
   };
 }

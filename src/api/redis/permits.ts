@@ -24,11 +24,7 @@
 import { crc32 } from 'node:zlib';
 import { decodeUtf8, encodeUtf8, Reader, Writer } from '../../../crdts/encoding/bytes.ts';
 import type { Path } from '../../../crdts/encoding/path.ts';
-import { NO_BYTES } from '../../../crdts/records/record.ts';
-import type { Replica } from '../../core/replica/replica.ts';
-import type { Channel } from '../../core/spaces/contract.ts';
-import type { MemberSpaces } from '../../runtime/spaces/member-spaces.ts';
-import type { Node } from '../../runtime/node/node.ts';
+import type { Channel, ClientSpace, RedisStore, SpaceCopy } from './contract.ts';
 import { haveArrived, LastWrites, readWrites, type Writes } from './last-writes.ts';
 import { PERMIT_BUSY_MS, PERMIT_WAIT_MS, PERMITS_MAX } from './limits.ts';
 import type { Bytes } from './replies.ts';
@@ -41,13 +37,6 @@ const [BUSY, GIVE] = [0, 1];
 
 /** How a member without a Redis port, or of 0.6.0 or earlier, closes the tunnel. */
 const REFUSALS: ReadonlySet<string> = new Set(['Refused', 'SpacesOff']);
-
-/** A space on this member. */
-export interface Scope {
-  /** Empty for the default space. */
-  readonly space: string;
-  readonly replica: Replica;
-}
 
 /** A command that has to wait. */
 export interface Claim {
@@ -79,7 +68,7 @@ interface Peer {
   /** The unanswered asks, by bucket. */
   readonly asks: Map<string, { readonly id: number; timer: NodeJS.Timeout }>;
   /** By space, writes that did not arrive in time. Until they do, commands do not wait for its later ones. */
-  readonly late: WeakMap<Replica, Writes>;
+  readonly late: WeakMap<SpaceCopy, Writes>;
 }
 
 /** An ask of another member. */
@@ -92,8 +81,7 @@ interface Request {
 }
 
 export class Permits {
-  readonly #node: Node;
-  readonly #spaces: MemberSpaces;
+  readonly #store: RedisStore;
   readonly #peers = new Map<string, Peer>();
   /** The oldest first. A connection has at most one. */
   readonly #wants = new Set<Want>();
@@ -103,21 +91,20 @@ export class Permits {
   #lastId = 0;
   #isAdvanceDue = false;
 
-  constructor(node: Node, spaces: MemberSpaces) {
-    this.#node = node;
-    this.#spaces = spaces;
-    spaces.onTunnel('permits', (channel) => this.#accept(channel));
+  constructor(store: RedisStore) {
+    this.#store = store;
+    store.onTunnel((channel) => this.#accept(channel));
   }
 
   // ---------------------------------------------------------------- commands
 
   /** Returns undefined if a command with these keys may run in this turn of the event loop. */
-  claim({ space, replica }: Scope, keys: readonly Bytes[]): Claim | undefined {
-    const nodes = space === '' ? this.#spaces.running.peers() : this.#spaces.route(space).nodes;
+  claim({ name: space, copy }: ClientSpace, keys: readonly Bytes[]): Claim | undefined {
+    const nodes = this.#store.otherHolders(space);
     if (nodes.length === 0) return undefined;
     const peers = nodes.flatMap((node) => this.#peers.get(node) ?? this.#open(node) ?? []);
     const names = new Set(keys.map((key) => nameOf(space, key)));
-    const hasWrites = (): boolean => peers.every((peer) => missingWrites(peer, names, replica).length === 0);
+    const hasWrites = (): boolean => peers.every((peer) => missingWrites(peer, names, copy).length === 0);
     if (hasPermits(peers, names) && hasWrites()) return undefined;
 
     let want: Want;
@@ -125,20 +112,20 @@ export class Permits {
     this.#wants.add(want!);
     this.#advanceSoon();
     const ready = permitted.then(async () => {
-      if (await this.#spaces.running.until(hasWrites, { timeoutMs: PERMIT_WAIT_MS })) return;
+      if (await this.#store.until(hasWrites, PERMIT_WAIT_MS)) return;
       for (const peer of peers) {
-        const [late] = missingWrites(peer, names, replica);
-        if (late !== undefined) peer.late.set(replica, late);
+        const [late] = missingWrites(peer, names, copy);
+        if (late !== undefined) peer.late.set(copy, late);
       }
     });
     return { ready, release: () => void (this.#wants.delete(want) && this.#advanceSoon()) };
   }
 
   /** Call right after a command with these keys has written. */
-  wrote({ space, replica }: Scope, keys: readonly Bytes[], paths: () => readonly Path[]): void {
+  wrote({ name: space, copy }: ClientSpace, keys: readonly Bytes[], paths: () => readonly Path[]): void {
     // A member that is alone saves the work.
     const buckets = this.#peers.size === 0 ? undefined : new Set(keys.map(bucketOf));
-    this.#lastWrites.note(space, replica.engine, buckets, paths);
+    this.#lastWrites.note(space, copy, buckets, paths);
   }
 
   /** A tunnel calls back from within the state machine of spaces, which must return before it is called again. */
@@ -161,7 +148,7 @@ export class Permits {
   // ---------------------------------------------------------------- asking
 
   #open(node: string): Peer | undefined {
-    const channel = this.#spaces.tunnel(node, 'permits', NO_BYTES);
+    const channel = this.#store.tunnel(node);
     if (channel === undefined) return undefined;
     const peer: Peer = { channel, state: 'asked', permits: new Map(), asks: new Map(), late: new WeakMap() };
     this.#peers.set(node, peer);
@@ -240,7 +227,7 @@ export class Permits {
   #answer(request: Request): void {
     const { channel, id, ticket, name } = request;
     const isEarlier = (want: Want): boolean =>
-      want.ticket < ticket || (want.ticket === ticket && this.#node.id < channel.remote);
+      want.ticket < ticket || (want.ticket === ticket && this.#store.node < channel.remote);
     if ([...this.#wants].some((want) => want.names.has(name) && isEarlier(want))) {
       // This member may be waiting for a third one. The peer must not take it for the silent one.
       if (!request.isDeferred) channel.send(answerOf(id, BUSY).finish());
@@ -263,15 +250,14 @@ const hasPermits = (peers: readonly Peer[], names: ReadonlySet<string>): boolean
   peers.every(({ state, permits }) => state !== 'asked' || [...names].every((name) => permits.has(name)));
 
 /** Returns the writes of the peer to these buckets that a command must wait for. */
-function missingWrites(peer: Peer, names: ReadonlySet<string>, replica: Replica): Writes[] {
-  const { engine } = replica;
-  const late = peer.late.get(replica);
-  if (peer.state !== 'asked' || (late !== undefined && !haveArrived(late, engine))) return [];
-  peer.late.delete(replica);
+function missingWrites(peer: Peer, names: ReadonlySet<string>, copy: SpaceCopy): Writes[] {
+  const late = peer.late.get(copy);
+  if (peer.state !== 'asked' || (late !== undefined && !haveArrived(late, copy))) return [];
+  peer.late.delete(copy);
   return [...names].flatMap((name) => {
     const writes = peer.permits.get(name);
     if (writes === undefined || writes === null) return [];
-    if (!haveArrived(writes, engine)) return writes;
+    if (!haveArrived(writes, copy)) return writes;
     peer.permits.set(name, null);
     return [];
   });

@@ -6,6 +6,7 @@
  *        └────────────────────────── reply-queue.ts ◀─────────────────────────────┘
  *
  * connection.ts drives these for one client. This file accepts the sockets, and closes those that do not log in.
+ * contract.ts declares what the port uses of the store.
  */
 import { createServer, type Server, type Socket } from 'node:net';
 import { createServer as createTlsServer, type Server as TlsServer } from 'node:tls';
@@ -14,9 +15,10 @@ import { openFilesMax } from '../../platform/system/open-files.ts';
 import type { Certificate } from '../http/server/certificate.ts';
 import { type Listening, listen } from '../http/server/server.ts';
 import type { Logger } from '../types/api-store.ts';
-import { Access, type AccessParts } from './access.ts';
+import { Access } from './access.ts';
 import { Cursors } from './commands/cursors.ts';
 import { Connection, type Shared } from './connection.ts';
+import type { RedisStore } from './contract.ts';
 import { KeyCounts } from './key-counts.ts';
 import { ANONYMOUS_CONNECTIONS_MAX, ANONYMOUS_MS_MAX, CONNECTIONS_MAX, MEMORY_BYTES_MAX } from './limits.ts';
 import { Turns } from './turns.ts';
@@ -30,7 +32,8 @@ const LOADING_POLL_MS = 250;
 /** How long outstanding replies may take when the node closes. */
 const GRACE_MS = 2_000;
 
-export interface RedisParts extends AccessParts {
+export interface RedisParts {
+  readonly store: RedisStore;
   readonly logger: Logger;
   readonly certificate: Certificate | undefined;
 }
@@ -51,12 +54,11 @@ export class RedisServer {
   #loadingPolls: NodeJS.Timeout | undefined;
   #lastId = 0;
 
-  constructor(parts: RedisParts) {
-    const { certificate, logger, node } = parts;
+  constructor({ store, certificate, logger }: RedisParts) {
     const filesMax = Math.ceil(FILES_SHARE * openFilesMax());
     this.#anonymousMax = Math.min(ANONYMOUS_CONNECTIONS_MAX, filesMax / 2);
     this.#shared = {
-      access: new Access(parts),
+      access: new Access(store),
       cursors: new Cursors(),
       keyCounts: new KeyCounts(),
       turns: new Turns(),
@@ -65,7 +67,7 @@ export class RedisServer {
       logger,
       totals: { connections: 0, commands: 0 },
       facts: () => ({
-        node: node.id,
+        node: store.node,
         connectionCount: this.#connections.size,
         totals: this.#shared.totals,
         isLoading: this.#shared.access.isLoading(),

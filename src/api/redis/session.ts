@@ -19,7 +19,6 @@ import { COMMAND } from './limits.ts';
 import { loadingError } from './loading.ts';
 import { WORD_BYTES } from './parser.ts';
 import { type Bytes, OK, type Protocol, RedisError, type Reply, status } from './replies.ts';
-import { waitForCopies } from './wait.ts';
 
 export interface SessionParts {
   readonly id: number;
@@ -38,6 +37,9 @@ interface Queue {
   wordCount: number;
   bytes: number;
 }
+
+/** The longest time that a timer takes, about 25 days. It stands for the timeout 0 of `WAIT`, which has no limit. */
+const WAIT_MS_MAX = 2 ** 31 - 1;
 
 const QUEUED = status('QUEUED');
 const BEFORE_AUTH: ReadonlySet<string> = new Set(['auth', 'hello', 'quit']);
@@ -175,7 +177,12 @@ export class Session {
 
   #wait(wanted: number, timeoutMs: number): Promise<Reply> {
     if (timeoutMs < 0) throw new RedisError('ERR timeout is negative');
-    return waitForCopies(this.#parts.login()!.keyspace, wanted, timeoutMs, this.#parts.signal);
+    const { space } = this.#parts.login()!.keyspace;
+    return space.waitForCopies(
+      Math.max(0, wanted),
+      Math.min(timeoutMs || WAIT_MS_MAX, WAIT_MS_MAX),
+      this.#parts.signal,
+    );
   }
 
   async #hello([version = String(this.protocol), ...options]: readonly Bytes[]): Promise<Reply> {

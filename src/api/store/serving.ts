@@ -140,12 +140,13 @@ export async function serve(
       servers.push(own);
     }
     if (where.redis !== null) {
-      const loaded = await import('../redis/server.ts');
+      const [loaded, { redisStoreOf }] = await Promise.all([import('../redis/server.ts'), import('./redis-store.ts')]);
       const spaces = store.spaces as MemberSpaces<ApiSpace>;
       // Redis ports reach each other through its tunnels, also while spaces are off.
       await spaces.running.start();
       const { w } = config.consistency;
-      redis = new loaded.RedisServer({ store, node, spaces, authority, hasRules, w, logger, certificate });
+      const redisStore = redisStoreOf({ store, node, spaces, authority, hasRules, w });
+      redis = new loaded.RedisServer({ store: redisStore, logger, certificate });
       redisPort = await redis.listen({ host, port: where.redis });
     }
   } catch (error) {

@@ -1,6 +1,6 @@
 /**
- * What the HTTP API and the Redis port find behind `hostOf(store)`. They are below the store and must not import it, so this
- * file declares the parts that they use. The compiler checks each store against them where it is passed as an `ApiStore`.
+ * What the HTTP API finds behind `hostOf(store)`. It is below the store and must not import it, so this
+ * file declares the parts that it uses. The compiler checks each store against them where it is passed as an `ApiStore`.
  */
 import type { Edit } from '../../../crdts/engine/engine.ts';
 import type { Host, StockManager } from '../../../crdts/handles/host.ts';

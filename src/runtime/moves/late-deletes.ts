@@ -12,9 +12,9 @@ import { type Path, typeOf } from '../../../crdts/encoding/path.ts';
 import { expiryOf, hasLiveEntry, ofKind } from '../../../crdts/records/record.ts';
 import { greatest } from '../../../crdts/types/chains.ts';
 import { addToCounter, counterValue, markOf, readMark, resetCounter } from '../../../crdts/types/counter.ts';
+import { additionsOf } from '../../../crdts/types/counter-additions.ts';
 import { registerValue, removeRecord, rivals, setRegister } from '../../../crdts/types/register.ts';
 import { isOff, isOn, turnOffPermanently } from '../../../crdts/types/toggle.ts';
-import { additionsOf } from '../../core/replica/data/import-items.ts';
 import { type DeleteNote, isRemoveWins, RECEIPT_MS } from './delete-notes.ts';
 import { chainsAt, type Read, type Receipt, receiptPathOf, resetsPathOf, stateOf, unfinishedPathOf } from './plan.ts';
 

@@ -33,12 +33,12 @@ import {
   readMark,
   valueIgnoringSpans,
 } from '../../../crdts/types/counter.ts';
+import { additionsOf } from '../../../crdts/types/counter-additions.ts';
 import { registerConflicts, registerValue, removeRecord, rivals, setRegister } from '../../../crdts/types/register.ts';
 import { DEFAULT, isEntered, rankOf, wallMsOf } from '../../../crdts/causality/timestamp.ts';
 import type { FileDescription } from '../../core/protocol/files.ts';
 import { MOVE_NOTES } from '../../core/replica/data/expiry.ts';
 import { fileIn, hashOf } from '../files/records.ts';
-import { additionsOf } from '../../core/replica/data/import-items.ts';
 import { isOfMove, RECEIPT_MS } from './delete-notes.ts';
 
 export interface SourceRecord {

@@ -441,6 +441,33 @@ describe('the sources', () => {
     expect(loaded.filter((path) => /^src\/runtime\/(?!coordination\/|feed\/consumer)/.test(path))).toEqual([]);
   });
 
+  test('the Redis port reaches the store only through its contract', () => {
+    const contract = 'src/api/redis/contract.ts';
+    const helpers = [
+      // Pure functions and constants.
+      'crdts/engine/large-counters.ts',
+      'src/api/http/json.ts',
+      'src/api/writes/draft.ts',
+      'src/api/writes/positions.ts',
+      'src/core/cluster/fair-share.ts',
+      'src/core/cluster/prefixes.ts',
+      'src/core/protocol/unreachable.ts',
+      'src/runtime/node/limits.ts',
+    ];
+    /** server.ts listens as the HTTP server does, and the type `Logger` is public. */
+    const ofSockets = [
+      'src/api/http/server/certificate.ts',
+      'src/api/http/server/server.ts',
+      'src/api/types/api-store.ts',
+      'src/platform/system/open-files.ts',
+    ];
+    const isOwnOrDataModel = (path: string): boolean =>
+      /^(src\/api\/redis\/|crdts\/(?!engine\/|handles\/host-owner))/.test(path);
+    const imported = sourceFiles('src/api/redis').flatMap((path) => (path === contract ? [] : filesImportedBy(path)));
+    expect(new Set(imported.filter((path) => !isOwnOrDataModel(path)))).toEqual(new Set([...helpers, ...ofSockets]));
+    expect(filesImportedBy(contract, isNoType)).toEqual([]);
+  });
+
   test('page code does not depend on Node', () => {
     const reached = reachedFrom(sourceFiles(IN_A_PAGE));
     expect(reached).toContain('src/platform/transport/noise.ts');

@@ -41,11 +41,11 @@ import { suffixOf } from '../../../../crdts/rows/row-layout.ts';
 import { StockHandle } from '../../../../crdts/stocks/stock.ts';
 import { STOCK } from '../../../../crdts/stocks/stock-path.ts';
 import { addToCounter, counterValue } from '../../../../crdts/types/counter.ts';
+import { additionsOf } from '../../../../crdts/types/counter-additions.ts';
 import { byPrecedence, encodeValue, overwrite } from '../../../../crdts/types/register.ts';
 import { turnOn } from '../../../../crdts/types/toggle.ts';
 import type { Value } from '../../../../crdts/encoding/value.ts';
 import { ITEMS_MAX, WHOLE_BYTES_MAX } from '../../../core/inspect/listing.ts';
-import { additionsOf } from '../../../core/replica/data/import-items.ts';
 import { matchItems, steadyItems } from './list-matching.ts';
 import { checkFirstAmount, checkUnchanged, hasStock, isWhole, refuseLedger } from './stocks.ts';
 

@@ -48,7 +48,7 @@ const expire = (unit: TimeUnit): Command =>
     const key = call.key(name);
     if (!key.has() || (options.length > 0 && !isAllowed(key.ttlMs() ?? Infinity, ttlMs))) return 0;
     if (ttlMs > 0) key.expire(ttlMs);
-    else key.remove(call.isAlone && !call.keyspace.isValidated);
+    else key.remove(call.isAlone && !call.keyspace.space.isValidated);
     return 1;
   });
 

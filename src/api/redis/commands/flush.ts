@@ -21,8 +21,8 @@ const flush: Command = writing(
   -1,
   ({ keyspace }, options): Paged => {
     if (options.length > 1 || !options.every((option) => /^a?sync$/i.test(option))) throw syntaxError();
-    const prefixes = keyspace.writablePrefixes();
-    if (keyspace.parts.space === '' && prefixes.includes(''))
+    const prefixes = keyspace.space.writablePrefixes();
+    if (keyspace.space.name === '' && prefixes.includes(''))
       throw new HearsayError(
         'NotPermitted',
         `This client may write all keys, so a flush could delete an app's data. ${ADVICE}`,

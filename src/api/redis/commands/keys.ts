@@ -32,7 +32,7 @@ export function* keysUnder(
 /** Lists the keys that the client may read. An expired key is a position too, so that a page ends among any number of those. */
 const keysWith = ({ pattern, type }: Filter): Listing =>
   function* ({ transaction, keyspace }, after) {
-    const prefixes = bothOf([pattern?.prefix ?? ''], keyspace.parts.caller.prefixes) ?? [''];
+    const prefixes = bothOf([pattern?.prefix ?? ''], keyspace.space.prefixes) ?? [''];
     for (const [name, prefix] of keysUnder(transaction, prefixes, after as string | undefined)) {
       const bytes = bytesOfText(name);
       const key = new Key(transaction, prefix);
@@ -58,7 +58,7 @@ const del: Command = {
       const keys = Array.from(new Set(names), (name) => call.key(name));
       for (const name of names) checkDeletable(call, keyPrefix(nameOf(name)));
       const count = keys.filter((key) => key.has()).length;
-      for (const key of keys) key.remove(keys.length === 1 && call.isAlone && !call.keyspace.isValidated);
+      for (const key of keys) key.remove(keys.length === 1 && call.isAlone && !call.keyspace.space.isValidated);
       return count;
     },
     KEYS.all,

@@ -1,7 +1,6 @@
 /** Reads the keys of a space, the fields of a hash or the members of a set, page by page: to list them, count them or `SCAN` them. */
 import { HearsayError } from '../../../../crdts/errors/error.ts';
 import type { Value } from '../../../../crdts/encoding/value.ts';
-import { userOf } from '../../../core/cluster/fair-share.ts';
 import { PAGE_ITEMS, PAGE_WORK, REPLY_BYTES_MAX } from '../limits.ts';
 import { type Bytes, encodeBulk, type Reply, type Shape } from '../replies.ts';
 import { type Call, numberOf, type Paged, syntaxError } from './command.ts';
@@ -81,7 +80,7 @@ export function scan(
   }
   if (count < 1) throw syntaxError();
   const countMax = Math.min(PAGE_ITEMS, key === undefined ? count : Math.max(count, COUNT_MIN_IN_KEY));
-  const scanner = { user: userOf(call.keyspace.parts.caller.token), subject: `${call.name} ${key ?? ''}` };
+  const scanner = { user: call.keyspace.space.user, subject: `${call.name} ${key ?? ''}` };
   const { words, last } = readPage(call, listingOf(filter), call.cursors.lastOf(scanner, args[0]!), countMax);
   return [last === undefined ? '0' : call.cursors.create(scanner, last), words];
 }

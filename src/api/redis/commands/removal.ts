@@ -56,7 +56,7 @@ function fillSlice<Position>(
   edits: Edit[],
 ): boolean {
   const { transaction } = call;
-  const mayHide = call.isAlone && !call.keyspace.isValidated;
+  const mayHide = call.isAlone && !call.keyspace.space.isValidated;
   const workMax = transaction.work + PAGE_WORK;
   let visitedCount = 0;
   for (const [position, prefix] of targets(call, progress.after)) {

@@ -18,7 +18,7 @@ import type { Entry } from '../../../../crdts/records/record.ts';
 import { ID_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
 import { MARKER_KEY_END } from '../../../../crdts/rows/seed-marker.ts';
 import { registerValue } from '../../../../crdts/types/register.ts';
-import type { Catalog } from '../../../core/schema/catalog.ts';
+import type { Catalog } from '../contract.ts';
 import { Key } from './key.ts';
 import type { Keyspace } from './keyspace.ts';
 import type { Transaction } from './transaction.ts';
@@ -27,12 +27,10 @@ import type { Transaction } from './transaction.ts';
 const SAMPLE_RECORDS = 16;
 
 /** `prefix` is that of a key. False for one that is empty or has expired. */
-export function isAppData({ parts }: Keyspace, transaction: Transaction, prefix: Path): boolean {
-  const { identity } = parts.replica;
-  const isOfLeaf = ({ kind, actor }: Entry): boolean =>
-    kind === 'live' && identity.nodes().get(identity.nodeOf(actor) ?? '')?.entry.role === 'leaf';
+export function isAppData({ space }: Keyspace, transaction: Transaction, prefix: Path): boolean {
+  const isOfLeaf = ({ kind, actor }: Entry): boolean => kind === 'live' && space.copy.isOfLeaf(actor);
   const exists = (): boolean => new Key(transaction, prefix).has();
-  if (prefix.includes('/') && isOfRow(parts.catalog(), transaction, prefix)) return exists();
+  if (prefix.includes('/') && isOfRow(space.catalog(), transaction, prefix)) return exists();
   let count = 0;
   for (const [path, entries] of transaction.scan(prefix, endOfPrefix(prefix))) {
     if (isDeadlinePath(path) || !isPresent(path, entries, transaction.nowMs())) continue;

@@ -12,8 +12,8 @@ import { type Host, readRecord, removalsUnder } from '../../../../crdts/handles/
 import { type Path, typed } from '../../../../crdts/encoding/path.ts';
 import type { Edit } from '../../../../crdts/records/records.ts';
 import { addToCounter, counterValue, isCounterPresent } from '../../../../crdts/types/counter.ts';
+import { additionsOf } from '../../../../crdts/types/counter-additions.ts';
 import { registerValue, setRegister } from '../../../../crdts/types/register.ts';
-import { additionsOf } from '../../../core/replica/data/import-items.ts';
 import { type Bytes, RedisError } from '../replies.ts';
 import { bytesOf, integerIn, isInt64, valueOf } from './values.ts';
 

@@ -11,7 +11,7 @@ import type { Path } from '../../../../crdts/encoding/path.ts';
 import { type Entry, hasLiveEntry } from '../../../../crdts/records/record.ts';
 import { firstIndex } from '../../../../crdts/ordered/search.ts';
 import { BYTES } from '../../../../crdts/encoding/value.ts';
-import type { Replica } from '../../../core/replica/replica.ts';
+import type { SpaceCopy } from '../contract.ts';
 import { PlainKeys } from './plain-keys.ts';
 
 /** A seek costs about as much as reading a shorter stretch. */
@@ -42,7 +42,7 @@ export const workOf = (entries: readonly Entry[]): number =>
 
 export class LiveRecords {
   readonly plainKeys: PlainKeys;
-  readonly #replica: Replica;
+  readonly #copy: SpaceCopy;
   /** Sorted, and disjoint. */
   #gaps: Gap[] = [];
   /** The paths inside gaps that were written since the last `refresh`. The listener runs inside the engine, and must not read. */
@@ -50,10 +50,10 @@ export class LiveRecords {
   /** By the prefix of a key: a record that it had lately. Checking that one is cheaper than a scan. */
   readonly #samples = new Map<Path, Path>();
 
-  constructor(replica: Replica) {
-    this.#replica = replica;
-    this.plainKeys = new PlainKeys(replica);
-    replica.changeListeners.add((path) => this.#noteChange(path));
+  constructor(copy: SpaceCopy) {
+    this.#copy = copy;
+    this.plainKeys = new PlainKeys(copy);
+    copy.onChange((path) => this.#noteChange(path));
   }
 
   /** The record may be gone. */
@@ -91,7 +91,7 @@ export class LiveRecords {
   refresh(): void {
     this.plainKeys.refresh();
     for (let path = this.#changed.pop(); path !== undefined; path = this.#changed.pop()) {
-      const record = this.#replica.engine.storedRecord(path);
+      const record = this.#copy.storedRecord(path);
       const isEmpty = record !== null && !hasLiveEntry(record?.entries ?? [], 0);
       if (isEmpty || !this.#isInGap(path)) continue;
       const index = this.#indexAt(path);

@@ -20,7 +20,7 @@ import {
 } from '../../../../crdts/encoding/path.ts';
 import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { isCounterPath } from '../../../../crdts/engine/large-counters.ts';
-import type { Replica } from '../../../core/replica/replica.ts';
+import type { SpaceCopy } from '../contract.ts';
 
 /** Each filter takes 128 KiB. With 100,000 marks, it is wrong about one key in eleven. */
 const HASH_BITS = 20;
@@ -31,13 +31,10 @@ const STEP_WORK = 32;
 
 const KEYS = keyRange('');
 
-interface Space {
-  readonly engine: Pick<Replica['engine'], 'storedRows'>;
-  readonly changeListeners: Replica['changeListeners'];
-}
+type Copy = Pick<SpaceCopy, 'storedRows' | 'onChange'>;
 
 export class PlainKeys {
-  readonly #engine: Space['engine'];
+  readonly #copy: Copy;
   #others = new KeyFilter();
   #deadlines = new KeyFilter();
   /** The survey has read all paths before this one. */
@@ -46,9 +43,9 @@ export class PlainKeys {
   #hasFailed = false;
   #newMarkCount = 0;
 
-  constructor({ engine, changeListeners }: Space) {
-    this.#engine = engine;
-    changeListeners.add((path) => {
+  constructor(copy: Copy) {
+    this.#copy = copy;
+    copy.onChange((path) => {
       if (isOfKey(path) && this.#mark(path)) this.#newMarkCount++;
     });
   }
@@ -102,7 +99,7 @@ export class PlainKeys {
   /** Returns where the next step begins. A corrupt record is marked like any other. */
   #step(): Path {
     let work = 0;
-    for (const [path, record] of this.#engine.storedRows(this.#surveyedTo, KEYS.end)) {
+    for (const [path, record] of this.#copy.storedRows(this.#surveyedTo, KEYS.end)) {
       this.#mark(path);
       // The dots of a large counter are read only when they are asked for.
       work += isCounterPath(path) ? 1 : 1 + (record?.entries[0]?.body.length ?? 0) / 1_024;

@@ -1,6 +1,6 @@
 /**
  * One attempt at a command or a `MULTI`. It reads the space at one instant, and collects edits that later reads of it see. Nothing is
- * written until the attempt has succeeded (keyspace.ts), so an error or a limit leaves nothing half applied.
+ * written until the attempt has succeeded (job.ts), so an error or a limit leaves nothing half applied.
  *
  * It also counts the work. Too much of it fails the command, unless a cache has kept the result: then it throws `Again`.
  *
@@ -15,10 +15,9 @@ import type { Lists } from '../../../../crdts/lists/list-counts.ts';
 import { endOfPrefix, keyPrefixOf, type Path, TYPE_BYTES } from '../../../../crdts/encoding/path.ts';
 import { type Entry, hasLiveEntry } from '../../../../crdts/records/record.ts';
 import type { Edit } from '../../../../crdts/records/records.ts';
-import type { Replica } from '../../../core/replica/replica.ts';
 import { Draft } from '../../writes/draft.ts';
 import { positions } from '../../writes/positions.ts';
-import type { RunningHost } from '../../types/hosts.ts';
+import type { Changes, ClientSpace } from '../contract.ts';
 import { PAGE_WORK, WORK_MAX } from '../limits.ts';
 import { type Budget, type LiveRecords, workOf } from './live-records.ts';
 
@@ -39,26 +38,21 @@ export const tooMuchWork = (): HearsayError =>
     `The command reads more than ${WORK_MAX} records or KiB at once. Nothing was written. Use fewer keys, a shorter range or a SCAN command.`,
   );
 
-export interface TransactionParts {
-  readonly host: RunningHost;
-  readonly replica: Replica;
-  readonly live: LiveRecords;
-}
-
 /** Stands for the actor until the node has one. */
 const NOBODY = '\0\0\0\0\0\0\0\0' as Actor;
 
 type PathRecord = readonly [Path, readonly Entry[]];
 type Records = Iterable<PathRecord>;
 
-export class Transaction implements Host<void>, Budget {
+export class Transaction implements Host<void>, Budget, Changes {
   readonly positions = positions;
   revision: object = {};
   /** The prefix of a key that is deleted in slices, in place of any edits, because it is too large for a batch. */
   largeRemoval: Path | undefined;
   /** Under write rules, by the path of each deadline that a command has set or removed: the records that its key had then. */
   readonly retimed = new Map<Path, readonly Path[]>();
-  readonly #parts: TransactionParts;
+  readonly live: LiveRecords;
+  readonly #space: ClientSpace;
   /** The records with those of expired keys. The host would hide them by a later clock than the transaction's. */
   readonly #stored: Pick<Host<void>, 'entries' | 'scan'>;
   readonly #nowMs = Date.now();
@@ -78,25 +72,22 @@ export class Transaction implements Host<void>, Budget {
   /** True inside `keeping`. */
   #isKeeping = false;
 
-  constructor(parts: TransactionParts) {
-    this.#parts = parts;
+  constructor(space: ClientSpace, live: LiveRecords) {
+    this.#space = space;
+    this.live = live;
     this.#stored = {
       entries: (path) => this.#readStored(path),
-      scan: (start, end, reverse) => unhideAll(parts.host.scan(start, end, reverse)),
+      scan: (start, end, reverse) => unhideAll(space.records.scan(start, end, reverse)),
     };
-    parts.live.refresh();
-  }
-
-  get live(): LiveRecords {
-    return this.#parts.live;
+    live.refresh();
   }
 
   nowMs(): number {
     return this.#nowMs;
   }
 
-  check(...values: Parameters<RunningHost['check']>): void {
-    this.#parts.host.check(...values);
+  check(...values: Parameters<ClientSpace['records']['check']>): void {
+    this.#space.records.check(...values);
   }
 
   // ---------------------------------------------------------------- reading
@@ -112,7 +103,7 @@ export class Transaction implements Host<void>, Budget {
   #readStored(path: Path): readonly Entry[] {
     if (this.#last?.[0] === path) return this.#last[1];
     if (this.#beforeLast?.[0] === path) return this.#beforeLast[1];
-    const entries = this.live.plainKeys.lacks(path) ? [] : unhide(this.#parts.host.entries(path));
+    const entries = this.live.plainKeys.lacks(path) ? [] : unhide(this.#space.records.entries(path));
     this.#beforeLast = this.#last;
     this.#last = [path, entries];
     return entries;
@@ -168,7 +159,7 @@ export class Transaction implements Host<void>, Budget {
   }
 
   get lists(): Lists | undefined {
-    return (this.#draft ?? this.#parts.host).lists;
+    return (this.#draft ?? this.#space.records).lists;
   }
 
   // ---------------------------------------------------------------- writing
@@ -189,13 +180,13 @@ export class Transaction implements Host<void>, Budget {
 
   /** Throws `BatchTooLarge`. */
   write(edits: readonly Edit[]): void {
-    const { host, replica } = this.#parts;
-    const actor = replica.engine.actor ?? NOBODY;
+    const { records, copy } = this.#space;
+    const actor = copy.actor ?? NOBODY;
     this.#draft ??= new Draft({
       entries: (path) => this.#stored.entries(path),
       scan: (start, end, reverse) => this.#scanStored(start, end, reverse),
-      nextDot: () => ({ actor, n: replica.engine.clock.max(actor) + 1 }),
-      lists: () => host.lists,
+      nextDot: () => ({ actor, n: copy.lastEventOf(actor) + 1 }),
+      lists: () => records.lists,
     });
     for (const edit of edits) {
       if (isDeadlinePath(edit.path)) this.#addDeadline(this.#draft, edit);

@@ -9,7 +9,7 @@ const counter = (key: string): Path => `${keyPrefix(key)}c`;
 function plainKeysOf(stored: () => readonly Path[]): { keys: PlainKeys; change: (path: Path) => void } {
   const changeListeners = new Set<(path: Path) => void>();
   const storedRows = (start: Path): [Path, null][] => stored().flatMap((path) => (path < start ? [] : [[path, null]]));
-  const keys = new PlainKeys({ engine: { storedRows }, changeListeners });
+  const keys = new PlainKeys({ storedRows, onChange: (listener) => void changeListeners.add(listener) });
   return { keys, change: (path) => changeListeners.forEach((listener) => listener(path)) };
 }
 

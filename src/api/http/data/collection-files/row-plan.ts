@@ -25,7 +25,6 @@ import { sealsOf } from '../../../../../crdts/stocks/stock-records.ts';
 import { setRegister } from '../../../../../crdts/types/register.ts';
 import { turnOn } from '../../../../../crdts/types/toggle.ts';
 import type { Value } from '../../../../../crdts/encoding/value.ts';
-import { additionsOf } from '../../../../core/replica/data/import-items.ts';
 import type { DescribedCollection } from '../../../../core/schema/catalog.ts';
 import type { DescribedField } from '../../../../core/schema/described-field.ts';
 import {
@@ -42,6 +41,7 @@ import { hasTwoForms } from './columns.ts';
 import { elementsByText, inputShowing, isSameValue, shownValue } from './shown-values.ts';
 import { StoredRow } from './stored-row.ts';
 import { overLeftovers } from '../../../../../crdts/rows/leftovers.ts';
+import { additionsOf } from '../../../../../crdts/types/counter-additions.ts';
 import { unclaimedIn } from '../../../../core/replica/outcomes/lost-rows.ts';
 
 export interface GivenRow {
