@@ -2,8 +2,8 @@
  * Maps with the types of their fields, and atomic writes of rows. It knows no schema: `collection(client, definition)`
  * of `hearsay/collections` adds that.
  *
- * The methods marked "Internal" are frozen. An app may bundle `hearsay/collections`, which calls them, and import the
- * client from a node of a later release (`/hearsay/client.js`).
+ * `hearsay/collections` calls the methods marked "Internal". An app may bundle that of the previous release, and import the
+ * client from a node (`/hearsay/client.js`).
  */
 import { hasCode } from '../../../crdts/errors/error.ts';
 import type { FieldEdit } from '../../../crdts/rows/row-layout.ts';

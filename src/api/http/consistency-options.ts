@@ -231,7 +231,7 @@ export function levelOf(query: Query, name: 'w' | 'r'): Level | undefined {
 /**
  * Scopes the idempotency key to the token, so that one client's key cannot suppress another client's write. A user
  * token's scope is its user, so that a retry with a renewed token is recognised. The result is the operation id, by
- * which members of every release find the stored record of an earlier attempt (src/core/quorum/operations.ts), so its
+ * which other members find the stored record of an earlier attempt (src/core/quorum/operations.ts), so its
  * form must not change.
  */
 export function operationOf({ token }: Caller, name: string | undefined): string | undefined {
