@@ -2,8 +2,8 @@
  * 64-bit hashes of clocks. By comparing hashes, two replicas detect that their clocks are equal without sending the
  * clocks.
  *
- * The hash of a clock is the sum of one hash per actor. So the order of actors does not matter, a subset of actors can
- * be compared (src/core/repair/bucket-digest.ts), and a `HashedClock` rehashes only the actors that changed.
+ * The hash of a clock is the sum of one hash per actor. So the order of actors does not matter, and a `HashedClock`
+ * rehashes only the actors that changed.
  *
  * The hash is not cryptographic, so a collision could be forged. That is acceptable because actor ids are random and
  * peers are members, which are trusted.

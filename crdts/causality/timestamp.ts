@@ -17,8 +17,8 @@
  * - If our own wall clock jumps far ahead and is then corrected, our timestamps go back with it. Otherwise this replica
  *   would win every conflict until the wall clock had caught up.
  *
- * Some timestamps in 1970 are reserved for the values that nobody has entered (origin.ts). Being early, they also lose
- * on releases that know no ranks. A clock that was never set passes through that year, so only the counts from 500 to
+ * Some timestamps in 1970 are reserved for the values that nobody has entered (origin.ts). Being early, they lose to
+ * every entered value. A clock that was never set passes through that year, so only the counts from 500 to
  * 999 of each millisecond are reserved, and clocks skip those. The reserved timestamps are numbered, and the *index* of
  * each encodes a time in milliseconds:
  *

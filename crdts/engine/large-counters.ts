@@ -9,7 +9,7 @@
  *
  * The value is a sum over actors, so an addition updates it from the `l` and `m` keys of one actor, and a read needs
  * only the head and the tombstones. A change to the tombstones rewrites all keys. The head's value ignores undo tombstones
- * (types/counter-undo.ts), because earlier releases compute and check it too. A read adds their effect.
+ * (types/counter-undo.ts), as the stored heads of all releases do. A read adds their effect.
  *
  * It is still one record. `entries` returns all of its dots, and fingerprints, backups and peers see no difference.
  * Every change writes the head last.

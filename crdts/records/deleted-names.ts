@@ -4,7 +4,7 @@
  * stored and sent with the tombstones, so every release must compute the same ones.
  *
  * A value's name is its timestamp. All restores of one value share theirs, so a restored value also gets a *dot name*:
- * 2^52 plus the CRC-32 of its actor and its decimal event number. That is no timestamp, so earlier releases ignore it.
+ * 2^52 plus the CRC-32 of its actor and its decimal event number. That is no timestamp, so the two kinds cannot be confused.
  * A default gets none, which would double the tombstones of most rows. It follows the id of its row instead.
  */
 import { fromByteString } from '../encoding/bytes.ts';

@@ -3,7 +3,7 @@
  * any more, but nothing is erased yet (src/api/store/features/trash-purge.ts).
  *
  * A member closes a row by repeating its mark as a default, beside the original. Any other value beats a default. So a restore that
- * was made without knowing of the closure wins, a further delete starts afresh, and earlier releases read the same mark as before.
+ * was made without knowing of the closure wins, and a further delete starts afresh.
  *
  * A closure without its original closes nothing. The row was erased concurrently, and a new row may have the id.
  *

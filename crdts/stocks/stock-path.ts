@@ -1,6 +1,6 @@
 /**
- * Builds and recognises the paths of a stock (stock-ledger.ts). The key or field that holds a stock is a map, so
- * members of earlier releases store and sync it. In the notation of path.ts, with the shareholders A and B:
+ * Builds and recognises the paths of a stock (stock-ledger.ts). The key or field that holds a stock is a map.
+ * In the notation of path.ts, with the shareholders A and B:
  *
  *     text(teapot) m text(~stock:1) f         generation 1 is open. A stock exists while it has an open generation.
  *     text(teapot) m text(~stock:1:A+) c      what A has added
@@ -12,7 +12,7 @@
  *     text(teapot) m text(~stock:1:A<A) c     A has allowed takes that have already happened
  *     text(teapot) m text(~stock:1:A>A) c     how much of what A has taken had already happened
  *
- * The last two move nothing, so earlier releases compute the same amounts and shares.
+ * The last two change no amount and no share.
  *
  * The counters are the *ledger*. Each only grows, and only the shareholder that it names first writes it.
  * These paths are stored and replicated, so their format must not change.

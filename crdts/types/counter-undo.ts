@@ -13,8 +13,7 @@
  * refused (docs/internals/WRITE-RULES-PROTOCOL.md).
  *
  * An undo tombstone has the format of a reset tombstone. It names the undo's own chain with totals of 0, so it is kept as
- * long as that chain's dot. Its other items name chains that begin at 0, which do not exist. Earlier releases therefore just
- * add the amount.
+ * long as that chain's dot. Its other items name chains that begin at 0, which do not exist.
  *
  * Each span takes two items, whose `plus` and `minus` are merely places for numbers. Suppose that A's chain begins at
  * event 7, and B restores its 0–5. B writes this undo tombstone as event 20, and the amount +5 as event 21:

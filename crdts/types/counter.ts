@@ -46,7 +46,7 @@ const marksOf = (entries: readonly Entry[]): Chain[] =>
 export const counterValue = (entries: readonly Entry[]): bigint =>
   entries.some(isUndoTombstone) ? sumOf(spansOf(entries)) : valueIgnoringSpans(entries);
 
-/** Returns the value with every undo counted in full, as earlier releases read it. It is a sum over actors. */
+/** Returns the value with every undo counted in full. It is a sum over actors. */
 export function valueIgnoringSpans(entries: readonly Entry[]): bigint {
   const seen = greatest(marksOf(entries));
   let value = 0n;

@@ -70,7 +70,12 @@ export function diagnose(facts: NodeFacts, quote: Quote = asIs): Finding[] {
     members:
       status === null
         ? []
-        : [...checkFreshness(status, quote), ...checkReleases(status, quote), ...checkMembers(linked, quote)],
+        : [
+            ...checkFreshness(status, quote),
+            ...checkReleases(status, quote),
+            ...checkOutdated(status, quote),
+            ...checkMembers(linked, quote),
+          ],
     agreement: linked === null ? [] : asEffects(checkAgreement(linked, quote)),
     spaces: linked === null ? [] : asEffects(checkSpaces(linked, quote)),
     backups: [
@@ -332,6 +337,25 @@ function checkReleases({ release, links }: Status, quote: Quote): Found[] {
   const names = listText(newer.map((link) => quote(shownName(link) ?? 'a peer')));
   const todo = 'Upgrade this node. Upgrade a cluster one node at a time.';
   return [warning(`This node runs hearsay ${quote(release)}, which is older than that of ${names}.`, todo)];
+}
+
+/** A member that is turned away is a problem, because it counts for no quorum. A leaf only works as if it were offline. */
+function checkOutdated({ peers: { outdated = [] }, members }: Status, quote: Quote): Found[] {
+  const describe = (role: 'member' | 'leaf', noun: string): string | undefined => {
+    const names = outdated
+      .filter((peer) => peer.role === role)
+      .map(({ node, name }) => members.find((each) => each.node === node)?.name || name || node?.slice(0, 8))
+      .map((name) => quote(name ?? 'an unnamed one'));
+    if (names.length === 0) return undefined;
+    return `This node turns away ${counted(names.length, noun)} with a release of hearsay that is too old: ${listText(names)}.`;
+  };
+  const [ofMembers, ofLeaves] = [describe('member', 'member'), describe('leaf', 'device')];
+  const update =
+    'Update their app, which then sends their unsent work. The page Devices of the console shows their users.';
+  return [
+    ...(ofMembers ? [bad(ofMembers, 'Upgrade each of them. See docs/lan/UPGRADING.md.')] : []),
+    ...(ofLeaves ? [warning(ofLeaves, update)] : []),
+  ];
 }
 
 function checkDiscovery({ peers: { discovery }, sync }: Status, quote: Quote): Found[] {

@@ -180,7 +180,10 @@ export interface Status extends CommonStatus {
   /** Present on a leaf. */
   readonly leaf?: Pick<LeafStatus, 'onlyHere' | 'savedOn' | 'offlineSinceMs' | 'waitingFor' | 'keepsLostUntilMs'>;
   readonly state: string;
-  readonly peers: Pick<PeersStatus, 'dialling' | 'refusedProofs' | 'swarmConnections' | 'machineAddresses'> & {
+  readonly peers: Pick<
+    PeersStatus,
+    'dialling' | 'refusedProofs' | 'swarmConnections' | 'machineAddresses' | 'outdated'
+  > & {
     readonly targets: readonly Target[];
     readonly discovery: Discovery | null;
   };
@@ -263,7 +266,7 @@ export interface ConnectedLeaf extends DeviceNamed {
 export interface LeafPage extends Page<ConnectedLeaf> {
   /** Absent if the node demands none. */
   readonly minAppVersion?: number;
-  /** With `minAppVersion`: the leaves that were turned away, latest attempt first. Search and paging do not apply. */
+  /** The leaves that were turned away, latest attempt first. Search and paging do not apply. Absent if there are none and no `minAppVersion`. */
   readonly outdated?: readonly (OutdatedLeaf & { readonly tokenName: string | null })[];
   /** The number of leaves that match the search, on all pages. */
   readonly total: number;

@@ -30,8 +30,6 @@ import { ChunkWindow, type Departure } from './chunk-window.ts';
 const CHECK_MS = 1_000;
 /** How long an idle connection stays open. A member closes it after 90 s. */
 const IDLE_MS = 60_000;
-/** The same if the member does not offer `keepsIdle`. There, an idle connection keeps other devices out. */
-const SHORT_IDLE_MS = 4_000;
 /** The wait for the first answer after being idle, beyond the slowest answer so far. */
 const RESUME_MS = 2_000;
 /** The wait for the member's greeting. */
@@ -75,7 +73,6 @@ export class FileConnection {
   /** Whether requests may be sent: the member has greeted, and has accepted the space. */
   #isGreeted = false;
   #isSpaceNamed = false;
-  #keepsIdle = false;
   #failure: HearsayError | undefined;
   #lastId = 0;
   #lastKey: string | undefined;
@@ -135,8 +132,7 @@ export class FileConnection {
         else if (this.#isSpaceNamed) this.#entered(header);
         else this.#greeted(header);
       } catch {
-        // An older member takes this for a sync link and sends its hello.
-        this.close('The member does not support files. Upgrade it.');
+        this.close('The member sent an invalid message.');
       }
       this.#send();
     };
@@ -149,7 +145,7 @@ export class FileConnection {
     this.#queue.unshift(...this.#sent.values());
     this.#sent.clear();
     this.#use = 'active';
-    this.#isGreeted = this.#isSpaceNamed = this.#keepsIdle = false;
+    this.#isGreeted = this.#isSpaceNamed = false;
     this.#movedMs = performance.now();
     this.#window = new ChunkWindow();
     this.#dial = this.#newDial();
@@ -165,18 +161,15 @@ export class FileConnection {
     else this.close('Another node answered at the address of the member.');
   }
 
-  /** An older member refuses the request. It must get no other, because it would use its default space. */
   #entered({ code, message, ...offer }: FileHeader): void {
     if (typeof code !== 'string') this.#accept(offer);
-    else if (code === 'InvalidRequest') this.close('The member does not support files in spaces. Upgrade it.');
     else this.close(String(message), code);
   }
 
-  /** Begins to send requests, within the member's `FileOffer` if it has made one. */
-  #accept({ requestsMax, keepsIdle }: FileHeader): void {
+  /** Begins to send requests, within the member's `FileOffer`. */
+  #accept({ requestsMax }: FileHeader): void {
     const offered = Number.isInteger(requestsMax) ? (requestsMax as number) : REQUESTS_MAX;
     this.#window.sizeMax = Math.max(REQUESTS_MAX, Math.min(offered, OFFERED_REQUESTS_MAX));
-    this.#keepsIdle = keepsIdle === true;
     this.#isGreeted = true;
   }
 
@@ -245,8 +238,8 @@ export class FileConnection {
     this.#stopWaiting();
     this.#use = 'idle';
     this.#window.paused();
-    if (this.#keepsIdle) this.#dial.send(encodeFileMessage({ type: 'idle' }));
-    this.#timer = idle(setTimeout(this.#closeIdle, this.#keepsIdle ? IDLE_MS : SHORT_IDLE_MS));
+    this.#dial.send(encodeFileMessage({ type: 'idle' }));
+    this.#timer = idle(setTimeout(this.#closeIdle, IDLE_MS));
     for (const type of SLEEP_EVENTS) globalThis.addEventListener?.(type, this.#closeIdle, true);
   }
 

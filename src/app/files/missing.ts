@@ -1,5 +1,4 @@
 /** Asks a member which of a page's cached files it lacks the contents of, as after a restore from a backup. */
-import { hasCode } from '../../../crdts/errors/error.ts';
 import { type ContentsId, descriptionsAmong, type FileDescription, groupOf } from '../../core/protocol/files.ts';
 import type { SpaceApi } from '../../api/store/space/space-api.ts';
 import type { Members, Wait } from './members.ts';
@@ -25,13 +24,8 @@ export async function missingAmong(members: Members, files: readonly ListedFile[
     const group = groupOf(rest, idOfListed);
     rest = rest.slice(group.length);
     const [first, ...others] = group.map(idOfListed) as [ContentsId, ...ContentsId[]];
-    try {
-      const { missing } = await members.attempt(first.key, wait, (ask) => ask({ ...first, type: 'missing', others }));
-      found.push(...group.filter((_, index) => missing?.[index] === true));
-    } catch (error) {
-      // A member of an earlier release lacks the request, and could not take the contents back either.
-      if (!hasCode(error, ['InvalidRequest'])) throw error;
-    }
+    const { missing } = await members.attempt(first.key, wait, (ask) => ask({ ...first, type: 'missing', others }));
+    found.push(...group.filter((_, index) => missing?.[index] === true));
   }
   return found;
 }

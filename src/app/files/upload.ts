@@ -128,12 +128,7 @@ export async function replicate(
   try {
     await members.attempt(key, { ...wait, isOutdated }, async (ask) => {
       const timeoutMs = Math.ceil(Math.min(Math.max(1, untilMs - performance.now()), REPLICATE_MS_MAX));
-      try {
-        await ask({ ...idOf(key, description), type: 'replicate', description, w, timeoutMs });
-      } catch (error) {
-        if (!hasCode(error, ['InvalidRequest'])) throw error;
-        throw new HearsayError('FileUnavailable', 'The member does not support quorums for files. Upgrade it.');
-      }
+      await ask({ ...idOf(key, description), type: 'replicate', description, w, timeoutMs });
     });
   } catch (error) {
     throw hasCode(error, ['FileUnavailable']) ? noQuorum(key, error as HearsayError) : error;
@@ -155,13 +150,7 @@ export function restoreOnMember(
   return members.find(key, wait, async (ask) => {
     // Earlier writes may make room in the quota, or create what a rule looks for.
     if (store.status().leaf) await store.synced({ timeoutMs: EARLIER_WRITES_MS, signal: wait.signal }).catch(() => {});
-    try {
-      return await ask({ ...idOf(key, description), type: 'restore', description, replaces, isLoser: true });
-    } catch (error) {
-      // A member of an earlier release lacks the request. Another member may have it, or the page the contents.
-      if (hasCode(error, ['InvalidRequest'])) return { isGone: true };
-      throw error;
-    }
+    return ask({ ...idOf(key, description), type: 'restore', description, replaces, isLoser: true });
   });
 }
 

@@ -78,7 +78,7 @@ export class PageNetwork implements Network {
     this.#node.connect(connection, {
       isDialer: true,
       proven,
-      identified: (node, { relays }) => link.identified(node, relays),
+      identified: (node) => link.identified(node),
     });
   }
 

@@ -85,9 +85,9 @@ function Outdated({ outdated = [], minAppVersion }: Pick<LeafPage, 'outdated' | 
     .toSorted((a, b) => a.label.localeCompare(b.label) || a.key.localeCompare(b.key));
   const end = (page + 1) * PAGE_ROWS;
   const rows = matching.slice(end - PAGE_ROWS, end).map(
-    ({ key, label, address, appVersion, lastMs }) => html`<tr key=${key}>
+    ({ key, label, address, appVersion, minRelease, lastMs }) => html`<tr key=${key}>
       <th scope="row"><bdi>${label}</bdi><div class="muted small">${address}</div></th>
-      <td data-label="Version">${appVersion || 'None'}, needs ${minAppVersion}</td>
+      <td data-label="Version">${appVersion || 'None'}, needs ${minRelease ? `hearsay ${minRelease}` : minAppVersion}</td>
       <td data-label="Last try" title=${formatTime(lastMs)}>${formatAgo(lastMs)}</td>
       <td></td>
     </tr>`,

@@ -11,7 +11,6 @@
  */
 import { refuseUnless } from '../../../crdts/encoding/bytes.ts';
 import { hasCode } from '../../../crdts/errors/error.ts';
-import { isInSpace } from '../protocol/agreement-names.ts';
 import { VOTERS_MAX } from '../protocol/agreement.ts';
 import type { AgreedRow, AgreementRequest, RowKind, RowRange } from '../protocol/agreement.ts';
 import type { LinkId, Now } from '../protocol/terms.ts';
@@ -51,8 +50,6 @@ const OFF = 'Agreement is off. Turn it on for the cluster with `hearsay agreemen
 const CONFLICT =
   'Two groups of members each have their own agreement table. ' +
   'Run `hearsay agreement recover` on a member with the table to keep.';
-const SHUT_OUT =
-  'A member runs a release without agreement in spaces. It cannot vote or update its view until it is upgraded.';
 
 export class Agreement implements AgreementMachine {
   readonly #member: Member;
@@ -95,21 +92,11 @@ export class Agreement implements AgreementMachine {
     return statusOf(this.#member, this.#router.route);
   }
 
-  connect(link: LinkId, node: string, now: Now, isOld = false): void {
+  connect(link: LinkId, node: string, now: Now): void {
     this.disconnect(link, now);
     const lane = new Lane(Math.min(this.#member.options.limits?.messageBytes ?? Infinity, FRAME_BYTES_MAX));
-    const peer = {
-      link,
-      node,
-      lane,
-      isOld,
-      lastReceivedMs: now.monoMs,
-      hasSentFrame: false,
-      state: null,
-      advertised: null,
-    };
+    const peer = { link, node, lane, lastReceivedMs: now.monoMs, hasSentFrame: false, state: null, advertised: null };
     this.#member.peers.set(link, peer);
-    if (isOld && this.#member.view.rows.hasSpaces) this.#member.log('warn', SHUT_OUT, { peer: node });
   }
 
   disconnect(link: LinkId, now: Now): void {
@@ -350,12 +337,6 @@ export class Agreement implements AgreementMachine {
   #route(pending: Pending, call: Exclude<Call, { type: 'recover' }>, hops: number): void {
     const { isOn, bootstraps } = this.#member;
     const { route } = this.#router;
-    const old = this.#oldPeerIn(call);
-    if (old !== undefined) {
-      if (call.type === 'wait') return this.#calls.park(pending);
-      const text = `Member ${old.node} runs a release without agreed keys, locks and queues in spaces. Upgrade every member.`;
-      return pending.fail('AgreementRefused', text);
-    }
     if (route?.via === null && this.#leader !== null) {
       this.#leader.take(pending, call);
       return this.#dropResigned();
@@ -369,15 +350,6 @@ export class Agreement implements AgreementMachine {
       'NoMajority',
       'No agreement leader is reachable. An election is running, or too few voters are connected.',
     );
-  }
-
-  /** Returns the member that keeps a call in a space from running: it is on the way, or the first row would shut it out. */
-  #oldPeerIn(call: Exclude<Call, { type: 'recover' }>): Peer | undefined {
-    if (call.type === 'voters' || !isInSpace(call.type === 'wait' ? call : call.request.operation)) return undefined;
-    const via = this.#router.route?.via;
-    if (via?.isOld === true) return via;
-    const { peers, view } = this.#member;
-    return call.type === 'wait' || view.rows.hasSpaces ? undefined : [...peers.values()].find(({ isOld }) => isOld);
   }
 
   /** Lets every part react to a change of the links, the peers' states, the bootstraps or the promise. */

@@ -117,10 +117,7 @@ export class Bootstrapper {
     const names = missing.slice(0, 10).join(', ') + (missing.length > 10 ? ` and ${missing.length - 10} more` : '');
     const advice =
       attempt.command.type === 'init' ? 'Every member must take part.' : 'Name them as absent if they are lost.';
-    attempt.pending.fail(
-      'AgreementRefused',
-      `These members are not connected, or run an older build: ${names}. ${advice}`,
-    );
+    attempt.pending.fail('AgreementRefused', `These members are not connected: ${names}. ${advice}`);
   }
 
   #propose(attempt: Attempt, own: Report, others: ReadonlyMap<Report, Peer>): void {

@@ -5,7 +5,7 @@
  * merged, so the member refuses requests until a recovery supersedes both.
  *
  * A *bootstrap* is one `init` or recovery (terms.ts). The two limits below also bound lists in messages and stored
- * records (messages.ts), so members of earlier releases would refuse longer ones.
+ * records (messages.ts), so another member would refuse longer ones.
  */
 import type { Bootstrap } from './terms.ts';
 

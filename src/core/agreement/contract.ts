@@ -132,8 +132,8 @@ export interface AgreementStatus {
 }
 
 export interface AgreementMachine {
-  /** Adds a link to a current member that supports agreement. Two links to one node id mean two processes. See `Peer.isOld`. */
-  connect(link: LinkId, node: string, now: Now, isOld?: boolean): void;
+  /** Adds a link to a current member. Two links to one node id mean two processes. */
+  connect(link: LinkId, node: string, now: Now): void;
   disconnect(link: LinkId, now: Now): void;
   /** Never throws, whatever the bytes. */
   receive(link: LinkId, bytes: Uint8Array, now: Now): void;

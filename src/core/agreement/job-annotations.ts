@@ -1,9 +1,9 @@
 /**
  * What the table remembers about a job that nobody holds: when its delay ends, or which claim has expired.
  *
- * The annotation is kept in the row's `owner`, which such a job does not otherwise use. Older builds refuse a row with a new
- * field. They store this one unchanged, and overwrite it when they change the job's state, so an annotation is never stale.
- * A job can lack its annotation, because an older leader wrote the row or because the table had no room.
+ * The annotation is kept in the row's `owner`, which such a job does not otherwise use. A change of the job's state
+ * overwrites it, so an annotation is never stale. A job can lack its annotation, because an earlier release stored the row or
+ * because the table had no room.
  */
 import type { JobRow } from '../protocol/agreement.ts';
 

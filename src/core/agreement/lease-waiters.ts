@@ -4,7 +4,7 @@
  *
  * When a lease is free, the first waiter is woken and has its *turn*. It sends `acquire` with its ticket as `since`, and
  * until that arrives the leader defers the `acquire` of others. They are then refused as usual, and get later tickets.
- * Older callers do not present their ticket, so nothing is deferred for them.
+ * Nothing is deferred for a caller that presents no ticket.
  *
  * A waiter that was woken may be gone or paused. Its turn then lapses, and after two lapses in a row all are woken.
  *

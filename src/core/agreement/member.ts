@@ -19,8 +19,6 @@ export interface Peer {
   readonly link: LinkId;
   readonly node: string;
   readonly lane: Lane;
-  /** Its release cannot decode the names in spaces (agreement-names.ts), and would close the link. */
-  readonly isOld: boolean;
   /** When its last frame arrived, or the link opened. */
   lastReceivedMs: number;
   /** Whether it has sent anything. While agreement is off, a member speaks only when it is spoken to. */

@@ -53,15 +53,10 @@ export class Replicator {
     const { voter: own, nowMs, timeoutMs } = this.#member;
     const voters = [own.name];
     for (const [peer, { voter, state, sinceMs }] of this.replicas) {
-      if (state === 'refusing' || this.#isShutOut(peer)) continue;
+      if (state === 'refusing') continue;
       if (nowMs - Math.max(peer.lastReceivedMs, sinceMs) < 2 * timeoutMs) voters.push(voter);
     }
     return voters;
-  }
-
-  /** Whether the peer cannot store the table. It then counts as absent. */
-  #isShutOut(peer: Peer): boolean {
-    return peer.isOld && this.#member.voter.table.rows.hasSpaces;
   }
 
   /** Whether the voter is this member, or has accepted a table from it. */
@@ -91,15 +86,14 @@ export class Replicator {
     for (const [peer, replica] of this.replicas) {
       if (replica.state !== 'idle' || (replica.stamp !== null && compareStamps(replica.stamp, head.stamp) === 0))
         continue;
-      if (this.#isShutOut(peer)) continue;
       // An earlier leadership may have left a table in the lane.
       if (peer.lane.isCongested && !this.#member.isResponsive(peer, 2)) continue;
       // A new replica most likely has the previous table. If not, it answers `behind`.
       const base = replica.stamp ?? voter.previous;
       const bytes: Uint8Array =
-        last !== null && base !== null && !peer.isOld && compareStamps(last.base, base) === 0
+        last !== null && base !== null && compareStamps(last.base, base) === 0
           ? last.bytes
-          : encode(message, { type: 'accept', head, ...voter.stepsSince(base, peer.isOld) });
+          : encode(message, { type: 'accept', head, ...voter.stepsSince(base) });
       if (base !== null) last = { base, bytes };
       peer.lane.push(bytes);
       replica.state = 'sending';

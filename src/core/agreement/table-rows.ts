@@ -123,10 +123,6 @@ export class Rows {
     return found;
   }
 
-  get hasSpaces(): boolean {
-    return this.#spaceBytes > 0;
-  }
-
   /** The part of `bytes` that is in named spaces. */
   get spaceBytes(): number {
     return this.#spaceBytes;

@@ -89,7 +89,7 @@ export class Table {
     return this.#revision;
   }
 
-  get rows(): Pick<Rows, 'bytes' | 'get' | 'range' | 'all' | 'counts' | 'hasSpaces'> {
+  get rows(): Pick<Rows, 'bytes' | 'get' | 'range' | 'all' | 'counts'> {
     return this.#rows;
   }
 

@@ -50,14 +50,7 @@ export class ViewFeed {
     if (head === null) return;
     for (const [peer, follower] of this.followers) {
       if ((follower.position?.revision ?? 0) >= view.revision || peer.lane.isCongested) continue;
-      // A view without some rows could be passed on, or become the table in a recovery. So it falls behind instead.
-      if (peer.isOld && view.rows.hasSpaces) continue;
-      member.send(peer, {
-        type: 'view',
-        serial: follower.serial,
-        head,
-        ...view.changesSince(follower.position, peer.isOld),
-      });
+      member.send(peer, { type: 'view', serial: follower.serial, head, ...view.changesSince(follower.position) });
       follower.position = view.position;
     }
   }

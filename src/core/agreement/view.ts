@@ -6,7 +6,6 @@
  */
 import { assert } from '../../../crdts/errors/assert.ts';
 import { changeOf } from '../protocol/agreement-codec.ts';
-import { isInSpace } from '../protocol/agreement-names.ts';
 import type { RowChange } from '../protocol/agreement.ts';
 import type { AgreementEffect, SavedView } from './contract.ts';
 import type { Bootstraps } from './bootstraps.ts';
@@ -96,14 +95,10 @@ export class View {
     this.rows = rows;
   }
 
-  /** Returns what takes another view from `position` to this one. `isOld` is as for `Voter.stepsSince`. */
-  changesSince(
-    position: messages.ViewPosition | null,
-    isOld = false,
-  ): Pick<messages.MessageOf<'view'>, 'isWhole' | 'changes'> {
+  /** Returns what takes another view from `position` to this one. */
+  changesSince(position: messages.ViewPosition | null): Pick<messages.MessageOf<'view'>, 'isWhole' | 'changes'> {
     const isRelated = position !== null && position.bootstrap === this.head?.bootstrap.id;
-    let first = isRelated ? this.#recent.findLastIndex(({ from }) => from <= position.revision) : -1;
-    if (isOld && this.#recent.slice(first).some(({ changes }) => changes.some(isInSpace))) first = -1;
+    const first = isRelated ? this.#recent.findLastIndex(({ from }) => from <= position.revision) : -1;
     const isWhole = first < 0;
     if (this.#encoded?.first !== first) {
       const changes = isWhole

@@ -121,12 +121,8 @@ export class VoterChanges {
   ): { readonly cause: string; readonly timeouts: number } | null {
     const { voters } = next.sets[0]!;
     const absent = this.#asked?.nodes.find((node) => !voters.some((voter) => voter.node === node));
-    if (absent !== undefined) {
-      return {
-        cause: `member ${absent} is not connected to the leader, or runs an older build`,
-        timeouts: CONNECT_TIMEOUTS,
-      };
-    }
+    if (absent !== undefined)
+      return { cause: `member ${absent} is not connected to the leader`, timeouts: CONNECT_TIMEOUTS };
     const leaving = voters.find(
       ({ node }) => !current.some((voter) => voter.node === node) && this.#member.isPeerLeaving(node),
     );

@@ -13,7 +13,6 @@
 import { assert } from '../../../crdts/errors/assert.ts';
 import { refuseUnless } from '../../../crdts/encoding/bytes.ts';
 import { readTableChanges, writeTableChanges } from '../protocol/agreement-codec.ts';
-import { isInSpace } from '../protocol/agreement-names.ts';
 import { CHANGES_MAX, TABLE_BYTES_MAX } from '../protocol/agreement.ts';
 import type { RowChange, TableChanges } from '../protocol/agreement.ts';
 import { hex } from '../protocol/terms.ts';
@@ -184,15 +183,11 @@ export class Voter {
     return this.#recent.at(-1)?.base ?? null;
   }
 
-  /**
-   * Returns what takes a voter from `base` to this table: the steps since then, or else the whole table. A voter that
-   * `isOld` gets no step that has changed a row of a named space.
-   */
-  stepsSince(base: Stamp | null, isOld = false): Pick<messages.MessageOf<'accept'>, 'base' | 'steps'> {
+  /** Returns what takes a voter from `base` to this table: the steps since then, or else the whole table. */
+  stepsSince(base: Stamp | null): Pick<messages.MessageOf<'accept'>, 'base' | 'steps'> {
     const first =
       base === null ? -1 : this.#recent.findLastIndex((step) => step.base && !compareStamps(step.base, base));
-    const isWhole = first < 0 || (isOld && this.#recent.slice(first).some(({ rows }) => rows.some(isInSpace)));
-    if (isWhole) return { base: null, steps: [(this.#whole ??= encode(tableChanges, this.table.whole()))] };
+    if (first < 0) return { base: null, steps: [(this.#whole ??= encode(tableChanges, this.table.whole()))] };
     return { base, steps: this.#recent.slice(first).map(({ bytes }) => bytes) };
   }
 

@@ -27,7 +27,7 @@ import type { Identity } from './identity.ts';
 import { pathOfNode, recordOf } from './node-record.ts';
 
 const ACTOR_NOTES: Path = `${SYSTEM}u`;
-/** Inside `MOVE_NOTES` (replica/data/expiry.ts), so that members of earlier releases also remove the expired ones. */
+/** Inside `MOVE_NOTES` (replica/data/expiry.ts), where members remove the expired ones. */
 const REQUEST_NOTES: Path = `${SYSTEM}vu`;
 
 export const isAuthorNote = (path: Path): boolean => path.startsWith(ACTOR_NOTES) || path.startsWith(REQUEST_NOTES);

@@ -16,7 +16,7 @@
  * *generation* above that of the cluster that it leaves, and the higher one wins. The cluster id breaks a tie, as when
  * two halves of a ring move towards each other.
  *
- * Limitations: a cluster with spaces cannot move. A node of an earlier release follows only its founder.
+ * Limitation: a cluster with spaces cannot move.
  */
 import type { OrderedStore } from '../../../crdts/ordered/store.ts';
 import { decodeValue, encodeValue } from '../../../crdts/types/register.ts';

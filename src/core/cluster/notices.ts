@@ -1,8 +1,8 @@
 /**
  * The format of the *notices* that tell a leaf of its refused writes (src/core/replica/rules/notifying/notices.ts). They lie among the
- * operation records, which leaves of all versions hold and expire, after a byte that no operation id contains.
+ * operation records, which leaves hold and expire, after a byte that no operation id contains.
  *
- *     <leaf> <id>                          one record of a batch, for a leaf of an earlier release
+ *     <leaf> <id>                          one record of a batch, as earlier releases stored it
  *     <leaf> <id>-<crc>-<index>-<count>    one part of a whole batch
  *
  * An id is `<timestamp>-<actor>-<n>` of a refused event, in hexadecimal digits of fixed width. The events of a batch
@@ -84,7 +84,7 @@ export interface Notice {
 export interface StoredNotice extends Notice {
   /** Whose share of the limit on notices it uses (fair-share.ts). Absent if an older member wrote it. */
   readonly user?: string;
-  /** A part of an encoded `RefusedBatch`. The other fields then describe its first record, for older readers. */
+  /** A part of an encoded `RefusedBatch`. The other fields then describe its first record. */
   readonly part?: Uint8Array;
 }
 
@@ -94,7 +94,7 @@ export interface BatchRefusal extends Pick<Notice, 'reason' | 'atMs' | 'batchSiz
   readonly batchCount: number;
   /** Records that were dropped at a limit. */
   readonly missingCount: number;
-  /** Whether the cause is that the row is gone. Undefined if the source does not say, as none of 0.5.0 or earlier does. */
+  /** Whether the cause is that the row is gone. Undefined in what 0.5.0 or earlier has stored. */
   readonly lacksRow?: boolean | undefined;
 }
 
@@ -122,7 +122,6 @@ export function writeBatchRefusal(
   writer: Writer,
   { reason, atMs, batchSize, batchCount, missingCount, lacksRow }: BatchRefusal,
 ): void {
-  // Earlier releases ignore a sixth item.
   writer.blob(
     encodeValue([reason, atMs, batchSize, batchCount, missingCount, ...(lacksRow === undefined ? [] : [lacksRow])]),
   );

@@ -10,7 +10,7 @@ import { type Path, SYSTEM } from '../../../crdts/encoding/path.ts';
 import { type Entry, ofKind } from '../../../crdts/records/record.ts';
 import { byPrecedence, decodeValue, setRegister } from '../../../crdts/types/register.ts';
 
-/** Inside `MOVE_NOTES` (replica/data/expiry.ts), so that members of all releases remove the expired records. */
+/** Inside `MOVE_NOTES` (replica/data/expiry.ts), where members remove the expired records. */
 export const RECOVERY: Path = `${SYSTEM}vw`;
 export const WINDOW: Path = `${RECOVERY}w`;
 

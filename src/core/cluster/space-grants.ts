@@ -23,20 +23,17 @@ export function grantIn(grant: Grant, space: string): Grant | null {
   );
   if (rights.length === 0) return null;
   const keysOf = (some: typeof rights): readonly string[] => outermost(some.flatMap(({ keys = [''] }) => keys));
-  return grantWith(grant, space, {
+  return grantWith(grant, {
     read: keysOf(rights),
     write: keysOf(rights.filter(({ mode }) => mode === 'write')),
   });
 }
 
 /** Returns the grant that a token's holder has inside the space. */
-export function grantWith({ spaces: _, ...token }: Grant, name: string, access: Omit<SpaceAccess, 'isFromApp'>): Grant {
+export function grantWith({ spaces: _, ...token }: Grant, access: Omit<SpaceAccess, 'isFromApp'>): Grant {
   const { read: prefixes, write: writable } = access;
   const mode = writable.length > 0 ? 'write' : 'read';
-  // A holder of an earlier release takes a forwarded request's rights from `spaces`, as rights to all keys. It must
-  // refuse a narrower grant, so only a whole one lists the space.
-  const isWhole = prefixes[0] === '' && (writable[0] ?? '') === '';
-  return { ...token, mode, prefixes, writable, ...(isWhole && { spaces: [{ name, mode }] }) };
+  return { ...token, mode, prefixes, writable };
 }
 
 export const accessOf = (grant: Grant): SpaceAccess => ({

@@ -9,8 +9,7 @@
  *
  * Invariant: in doubt, a token has not ended. Concurrent versions of a record add up, and a token without a record
  * never counts as ended. A member that was restored with a later key, or has joined during a rotation, cannot tell. It
- * reports that it lacks the key. The records lie among those of the token list (tokens.ts), where earlier releases skip
- * them as malformed.
+ * reports that it lacks the key. The records lie among those of the token list (tokens.ts).
  */
 import type { Edit, Engine } from '../../../crdts/engine/engine.ts';
 import { endOfPrefix, type Path, SYSTEM } from '../../../crdts/encoding/path.ts';

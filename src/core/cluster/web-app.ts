@@ -3,7 +3,7 @@
  *
  * Each member that serves an app has one record with its *report*: JSON with the app's URL, its certificate and so on
  * (src/api/store/app-server.ts). A report counts only if the member's latest run wrote it. A member that restarts
- * without the app, or with an earlier release, therefore need not delete it.
+ * without the app therefore need not delete it.
  *
  * A used invitation has a record, so that no other member accepts it. The record expires a day after the invitation.
  * Known limit: it stays stored after that, because src/core/replica/data/expiry.ts does not remove records of this kind.

@@ -37,7 +37,7 @@ export interface PageRequest {
   readonly mark: Mark | undefined;
   /** How many records or dots to examine. A key is never split. */
   readonly recordsMax: number;
-  /** How many keys to deliver, at least 1. A session of an older release does not say. */
+  /** How many keys to deliver, at least 1. Default: no limit. */
   readonly changesMax?: number | undefined;
 }
 

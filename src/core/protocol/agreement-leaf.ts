@@ -8,7 +8,6 @@
  * the member answers each `ping` with `pong`.
  *
  * A leaf in a named space first sends `enter`, and waits for a second `hello`. All names are then those of the space.
- * An older member closes the connection instead.
  */
 import { decodeUtf8, Reader, refuseUnless, Writer } from '../../../crdts/encoding/bytes.ts';
 import {
@@ -79,8 +78,6 @@ const MEMBER_TYPES = ['hello', 'revision', 'answer', 'woken', 'rows', 'failed', 
 
 const shared = new Writer();
 
-export const isLeafLane = (bytes: Uint8Array): boolean => bytes[0] === MAGIC;
-
 function begin(types: readonly string[], message: LeafMessage | MemberMessage): Writer {
   shared.reset().byte(MAGIC);
   shared.byte(types.indexOf(message.type));
@@ -95,7 +92,7 @@ function decode<Type, Message>(
 ): Message {
   const reader = new Reader(bytes, 1);
   const type = types[reader.byte()];
-  refuseUnless(isLeafLane(bytes) && type !== undefined, 'not an agreement message');
+  refuseUnless(bytes[0] === MAGIC && type !== undefined, 'not an agreement message');
   const message = read(reader, type);
   refuseUnless(reader.done, 'bytes after the end');
   return message;

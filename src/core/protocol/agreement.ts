@@ -181,7 +181,7 @@ const TICKET_FLAG = 2 ** 39;
 
 /**
  * Returns the `after` of a wait for a lease whose next `acquire` will have `ticket` as its `since`. The leader then keeps
- * the lease for it (src/core/agreement/lease-waiters.ts). Older leaders ignore `after` in a wait for a lease.
+ * the lease for it (src/core/agreement/lease-waiters.ts).
  */
 export const afterTicket = (ticket: number): number => ticket + TICKET_FLAG;
 

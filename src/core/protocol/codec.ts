@@ -30,6 +30,7 @@ import {
   TRACE_CONTEXT_BYTES_MAX,
   TRACE_DOTS_BYTES_MAX,
 } from './messages.ts';
+import type { Role } from './terms.ts';
 
 const packr = new Packr({ useRecords: false, variableMapSize: true });
 const unpackr = new Unpackr({ useRecords: false, copyBuffers: true, int64AsType: 'number' });
@@ -37,30 +38,28 @@ const unpackr = new Unpackr({ useRecords: false, copyBuffers: true, int64AsType:
 const NO_BYTES = new Uint8Array(0);
 const LEAF = 1;
 const LONE = 2;
-const READS_GONE = 4;
 const HAS_KEYS = 8;
-const READS_SKETCHES = 16;
-const READS_PARTIAL = 32;
-const RESTS = 64;
-const AGREES = 128;
-const READS_SPACES = 256;
 const HAS_SPACES = 512;
 const READS_UPLOADS = 4096;
 const RESTS_WITH_MEMBERS = 2 ** 15;
 const KEEPS_LOST = 2 ** 17;
-const AGREES_IN_SPACES = 2 ** 18;
 const HAS_RESTORED_SPACES = 2 ** 19;
-const READS_COMPRESSED_UPLOADS = 2 ** 20;
 const OFFERS = 2 ** 21;
-const KEEPS_STOCKS = 2 ** 22;
 const RETURNS = 2 ** 23;
-const READS_HORIZON = 2 ** 24;
 const JUDGES = 8192;
-const KEEPS_REFUSALS = 1024;
-const READS_COMPRESSED = 2048;
-const RELAYS = 16384;
 /** Bits 25 to 30 of the flags hold the generation. */
 const GENERATION_SHIFT = 25;
+
+const bits = (...positions: number[]): number => positions.reduce((sum, position) => sum + 2 ** position, 0);
+
+/**
+ * The flags that each role always sets. A node of 0.6.0 reads them as capabilities, and takes a peer without them for an
+ * older one. Members have set all of theirs since 0.6.0, and leaves since 0.3.0.
+ */
+const FIXED_FLAGS: Readonly<Record<Role, number>> = {
+  member: bits(2, 4, 5, 6, 7, 8, 11, 14, 18, 20, 22, 24),
+  leaf: bits(2, 4, 5, 6, 10, 11, 22),
+};
 
 const CODES = {
   hello: 1,
@@ -155,28 +154,16 @@ function fieldsOf(m: Message): unknown[] {
         (m.role === 'leaf' ? LEAF : 0) +
           (m.isLone ? LONE : 0) +
           ((m.generation ?? 0) << GENERATION_SHIFT) +
-          (m.readsGone ? READS_GONE : 0) +
-          (m.rests ? RESTS : 0) +
           (m.restsWithMembers ? RESTS_WITH_MEMBERS : 0) +
-          (m.agrees ? AGREES : 0) +
-          (m.agreesInSpaces ? AGREES_IN_SPACES : 0) +
-          (m.readsSpaces ? READS_SPACES : 0) +
           (m.hasSpaces ? HAS_SPACES : 0) +
           (m.hasRestoredSpaces ? HAS_RESTORED_SPACES : 0) +
           (m.readsUploads ? READS_UPLOADS : 0) +
-          (m.keepsStocks ? KEEPS_STOCKS : 0) +
           (m.returns ? RETURNS : 0) +
-          (m.readsHorizon ? READS_HORIZON : 0) +
           (m.offers ? OFFERS : 0) +
-          (m.readsCompressedUploads ? READS_COMPRESSED_UPLOADS : 0) +
           (m.keepsLost ? KEEPS_LOST : 0) +
           (m.judges ? JUDGES : 0) +
-          (m.relays ? RELAYS : 0) +
-          (m.readsPartial ? READS_PARTIAL : 0) +
-          (m.readsCompressed ? READS_COMPRESSED : 0) +
           (m.hasKeys ? HAS_KEYS : 0) +
-          (m.keepsRefusals ? KEEPS_REFUSALS : 0) +
-          (m.readsSketches ? READS_SKETCHES : 0),
+          (m.isOutdated ? 0 : FIXED_FLAGS[m.role]),
         m.actor,
         m.nonce,
         m.interests,
@@ -392,6 +379,8 @@ function readHello(items: Items): Hello {
   const [cluster, node, name] = [items.bytesOrEmpty(16), items.bytes(16), items.text(NAME_CHARS_MAX)];
   const flags = items.count();
   const generation = (flags >> GENERATION_SHIFT) & GENERATION_MAX;
+  const role = (flags & LEAF) === 0 ? 'member' : 'leaf';
+  const isOutdated = versionMax < 2 && (flags & FIXED_FLAGS[role]) !== FIXED_FLAGS[role];
   return {
     type: 'hello',
     versionMin,
@@ -399,7 +388,7 @@ function readHello(items: Items): Hello {
     cluster,
     node,
     name,
-    role: (flags & LEAF) === 0 ? 'member' : 'leaf',
+    role,
     isLone: (flags & LONE) !== 0,
     actor: items.bytesOrEmpty(8),
     nonce: items.bytes(8),
@@ -408,28 +397,16 @@ function readHello(items: Items): Hello {
     clockHash: items.skipReserved().bytes(8),
     floorsHash: items.bytes(8),
     ...(generation > 0 && { generation }),
-    ...((flags & READS_GONE) !== 0 && { readsGone: true }),
-    ...((flags & READS_PARTIAL) !== 0 && { readsPartial: true }),
-    ...((flags & READS_COMPRESSED) !== 0 && { readsCompressed: true }),
-    ...((flags & RESTS) !== 0 && { rests: true }),
+    ...(isOutdated && { isOutdated }),
     ...((flags & RESTS_WITH_MEMBERS) !== 0 && { restsWithMembers: true }),
-    ...((flags & AGREES) !== 0 && { agrees: true }),
-    ...((flags & AGREES_IN_SPACES) !== 0 && { agreesInSpaces: true }),
-    ...((flags & READS_SPACES) !== 0 && { readsSpaces: true }),
     ...((flags & HAS_SPACES) !== 0 && { hasSpaces: true }),
     ...((flags & HAS_RESTORED_SPACES) !== 0 && { hasRestoredSpaces: true }),
     ...((flags & READS_UPLOADS) !== 0 && { readsUploads: true }),
-    ...((flags & KEEPS_STOCKS) !== 0 && { keepsStocks: true }),
     ...((flags & RETURNS) !== 0 && { returns: true }),
-    ...((flags & READS_HORIZON) !== 0 && { readsHorizon: true }),
     ...((flags & OFFERS) !== 0 && { offers: true }),
-    ...((flags & READS_COMPRESSED_UPLOADS) !== 0 && { readsCompressedUploads: true }),
     ...((flags & KEEPS_LOST) !== 0 && { keepsLost: true }),
     ...((flags & JUDGES) !== 0 && { judges: true }),
-    ...((flags & RELAYS) !== 0 && { relays: true }),
     ...((flags & HAS_KEYS) !== 0 && { hasKeys: true }),
-    ...((flags & KEEPS_REFUSALS) !== 0 && { keepsRefusals: true }),
-    ...((flags & READS_SKETCHES) !== 0 && { readsSketches: true }),
   };
 }
 

@@ -40,11 +40,11 @@ export const OFFERED_REQUESTS_MAX = 64;
 /** While this much waits in a connection's send buffer, neither side adds a chunk. A wide window would overflow it. */
 export const UNSENT_BYTES_MAX = REQUESTS_MAX * CHUNK_BYTES;
 
-/** The fields that a member adds to its greeting, and to its answer to `space`. Earlier versions omit and ignore them. */
+/** The fields that a member adds to its greeting, and to its answer to `space`. */
 export type FileOffer = {
   /** Replaces `REQUESTS_MAX`. */
   readonly requestsMax: number;
-  /** The leaf may keep the connection between transfers, if it sends `{ type: 'idle' }`. That has no answer. */
+  /** The leaf may keep the connection between transfers, if it sends `{ type: 'idle' }`. That has no answer. Leaves of 0.6.0 read this. */
   readonly keepsIdle: true;
 };
 

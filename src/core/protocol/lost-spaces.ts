@@ -19,7 +19,7 @@ export const ASK_AGAIN = 'PrefixesChanged';
 /** The most names in one question. The longest ones then fill 52 kB. */
 export const NAMES_MAX = 256;
 
-/** With `Partial`, `authorize` lets the user read only some keys, and the device may have others. Earlier releases ignore it. */
+/** With `Partial`, `authorize` lets the user read only some keys, and the device may have others. */
 export type Loss = 'NotPermitted' | 'SpaceDeleted' | 'Partial';
 
 /** Undefined means that the space is not lost, or that the member cannot tell. */

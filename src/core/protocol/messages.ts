@@ -15,9 +15,21 @@ import type { PresenceUpdate, Role } from './terms.ts';
  *   have been dropped (src/core/sync/tombstones/watermarks.ts).
  */
 
-/** The protocol versions that this build supports. Only incompatible changes get a new number. */
+/**
+ * The protocol versions that this build supports. Both have the same messages. Every release up to 0.6.0 announces only 1, so
+ * the number cannot tell 0.6.0 from those that are turned away (`Hello.isOutdated`). The next release can require 2.
+ */
 export const VERSION_MIN = 1;
-export const VERSION_MAX = 1;
+export const VERSION_MAX = 2;
+
+/** The oldest release that runs beside this one. */
+export const RELEASE_MIN = '0.6.0';
+
+/** Why a peer of an older release is turned away. Both sides show it. */
+export const OUTDATED_REASONS: Readonly<Record<Role, string>> = {
+  member: `A member runs a release of hearsay before ${RELEASE_MIN}. Upgrade that member.`,
+  leaf: `The app uses a release of hearsay before ${RELEASE_MIN}. Update the app, which then sends its unsent work.`,
+};
 
 /**
  * Maximum size of a message on the wire, or of one part of a larger message. It is small, so that a heartbeat never
@@ -79,25 +91,9 @@ export interface Hello {
   readonly isLone: boolean;
   /** Rises when clusters without a key merge (cluster/lineage.ts). Absent for 0. */
   readonly generation?: number;
-  /** The sender understands `Alive.gone`. */
-  readonly readsGone?: true;
-  /** The sender understands `Ask.retries`, `Entries.sketches` and `Alive.clockHash`. */
-  readonly readsSketches?: true;
-  /** The sender understands partial records (`SentRecord.isPartial`). */
-  readonly readsPartial?: true;
-  /** The sender understands `Records.compressed`. */
-  readonly readsCompressed?: true;
-  /** The sender understands `Beat.restMs`, and as a leaf repeats its request while it waits for a clock. */
-  readonly rests?: true;
-  /** The sender is a member that understands agreement's messages (src/runtime/mesh/lanes.ts). */
-  readonly agrees?: true;
-  /** The sender understands the agreed names of spaces (agreement-names.ts). */
-  readonly agreesInSpaces?: true;
-  /** The sender is a member that understands the messages of spaces (spaces.ts). */
-  readonly readsSpaces?: true;
-  /** The sender is a member that accepts a leaf's channels (src/platform/transport/channels.ts). */
-  readonly relays?: true;
-  /** The sender is a member that understands `Upload`. */
+  /** The sender cannot be of `RELEASE_MIN` or later, because it has version 1 and lacks flags that those set (codec.ts). */
+  readonly isOutdated?: true;
+  /** The sender is a member that takes `Upload` on this link. */
   readonly readsUploads?: true;
   /** The sender is a member that applies write rules or a quota to the receiver's writes. */
   readonly judges?: true;
@@ -107,20 +103,12 @@ export interface Hello {
   readonly hasRestoredSpaces?: true;
   /** Only with `isLone`: the sender holds keys, which would be merged into the cluster that it joins. */
   readonly hasKeys?: true;
-  /** The sender is a leaf that copies notices of refused writes to its own storage, and understands `refusal`. */
-  readonly keepsRefusals?: true;
-  /** The sender understands `want`, `gave`, `reclaim` and `consent`, and may be given shares of stocks. */
-  readonly keepsStocks?: true;
   /** The sender is a leaf that returns its confirmed state when it gets `recovery`. */
   readonly returns?: true;
-  /** The sender is a member that understands `horizon`. */
-  readonly readsHorizon?: true;
-  /** The sender is a member that understands quiet links to other members. */
+  /** The sender is a member that may rest on links to other members. */
   readonly restsWithMembers?: true;
   /** From a leaf: an `offer` follows. From a member: it understands `offer`. */
   readonly offers?: true;
-  /** The sender is a member that understands `Upload.compressed`. */
-  readonly readsCompressedUploads?: true;
   /** The sender is a leaf that sends `keeping`, and understands `held`, `given-up` and `rights-notes`. */
   readonly keepsLost?: true;
 }
@@ -134,8 +122,7 @@ export const GENERATION_MAX = 63;
 export interface Ask {
   readonly type: 'ask';
   /**
-   * Null requests nothing, and empty requests everything. A tally (crdts/causality/clock-sketch.ts) requests a sketch. Otherwise
-   * it holds a hash per bucket of actors, and requests the buckets that differ.
+   * Null requests nothing, and empty requests everything. A tally (crdts/causality/clock-sketch.ts) requests a sketch.
    */
   readonly clock: Uint8Array | null;
   readonly floors: Uint8Array | null;
@@ -145,7 +132,7 @@ export interface Ask {
   readonly release?: string;
 }
 
-/** The reply to `ask`: the requested entries, and a bitmap of the buckets they fill (empty for all). */
+/** The reply to `ask`: the requested clocks. The `Buckets` field before each is empty if it is whole, and otherwise null. */
 export interface Entries {
   readonly type: 'entries';
   readonly clockBuckets: Uint8Array | null;
@@ -156,10 +143,7 @@ export interface Entries {
   readonly sketches?: number;
 }
 
-/**
- * From a leaf, right after its hello: what it would answer to an `ask`, and its own `ask`. An older member ignores it, and the leaf
- * then compares clocks as usual.
- */
+/** From a leaf, right after its hello: what it would answer to an `ask`, and its own `ask`. */
 export interface Offer {
   readonly type: 'offer';
   readonly entries: Entries;
@@ -196,7 +180,7 @@ export interface Upload {
   readonly records: Uint8Array;
   /** As in `Begin`. */
   readonly awaitsAuthors?: true;
-  /** Sent in place of `records`, which decoding restores. Only to a member whose hello has `readsCompressedUploads`. */
+  /** Sent in place of `records`, which decoding restores. */
   readonly compressed?: Uint8Array | undefined;
 }
 
@@ -234,7 +218,7 @@ export interface Alive {
   readonly type: 'alive';
   readonly scope: Uint8Array;
   readonly held: Uint8Array;
-  /** Sent only by members, and only to peers whose hello has `readsGone`. */
+  /** Sent only by members. */
   readonly gone?: Uint8Array;
   /**
    * The hash of the sender's clock when the round began. If present, the scope is that clock *except* the dots in
@@ -562,7 +546,7 @@ export interface Beat {
   readonly sent: number;
   /** The ids of the members that the sender considers suspect or down, 16 bytes each. Omitted on the wire if empty. */
   readonly suspects: Uint8Array;
-  /** The next heartbeat may take this long. The peer's hello must have `rests`, and between members `restsWithMembers`. */
+  /** The next heartbeat may take this long. Between members, both hellos must have `restsWithMembers`. */
   readonly restMs?: number;
 }
 

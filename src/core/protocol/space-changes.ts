@@ -31,7 +31,7 @@ export function encodeVersions(names: readonly string[], versions: Versions): Ui
   return writer.finish();
 }
 
-/** Throws `Malformed`, as for the hello of a member that does not know this channel. */
+/** Throws `Malformed`. */
 export function decodeVersions(names: readonly string[], bytes: Uint8Array): Versions {
   const reader = new Reader(bytes);
   const versions = new Map<string, string>();

@@ -8,9 +8,9 @@
  *     member  `hsp` 4 · some members' addresses; with flag 2, and again at any time when they change
  *     member  `hsp` 2 · its node id · copies · the holder list · the holders' names and addresses
  *
- * The dialled member sends `hsp` 3 if the leaf has a token and has set flag 1, also before it refuses for want of a right.
- * A member refuses by closing the connection. The leaf sends nothing else until it has the answer. A member that does
- * not know spaces says hello at once, and so never receives the leaf's data. Later versions may append fields.
+ * The dialled member sends `hsp` 3 if the leaf has a token, also before it refuses for want of a right.
+ * A member refuses by closing the connection. The leaf sends nothing else until it has the answer.
+ * Later versions may append fields.
  */
 import { Clock } from '../../../crdts/causality/clock.ts';
 import { decodeUtf8, encodeUtf8, Reader, refuseUnless, Writer } from '../../../crdts/encoding/bytes.ts';
@@ -41,8 +41,6 @@ export interface SpaceRequest {
   readonly cluster: string | null;
   /** A relay prefers the other holders. */
   readonly linked: readonly string[];
-  /** Whether the leaf learns its rights from the member. Otherwise it goes by its token alone. */
-  readonly readsAccess?: boolean;
   /** Whether the leaf wants the members' addresses. A store that has the default space knows them. */
   readonly readsMembers?: boolean;
   /** Set by a leaf that a member has told to give up a right. It does that only if the cluster has its events. */
@@ -83,14 +81,14 @@ export interface SpaceAnswer {
   readonly holders: readonly Holder[];
 }
 
-export function encodeRequest({ name, cluster, linked, readsAccess, readsMembers, held }: SpaceRequest): Uint8Array {
+export function encodeRequest({ name, cluster, linked, readsMembers, held }: SpaceRequest): Uint8Array {
   const writer = writerOf(REQUEST);
   writer.blob(encodeUtf8(name));
   writer.blob(unhex(cluster ?? ''));
   writer.varint(linked.length);
   for (const node of linked) writer.bytes(unhex(node));
-  const flags = (readsAccess ? 1 : 0) + (readsMembers ? 2 : 0) + (held ? 4 : 0);
-  if (flags > 0) writer.byte(flags);
+  // A member of 0.6.0 sends the rights only if flag 1 is set.
+  writer.byte(1 + (readsMembers ? 2 : 0) + (held ? 4 : 0));
   if (held) {
     writer.blob(encodeAccess(held.access));
     held.events.write(writer);
@@ -106,7 +104,6 @@ export function decodeRequest(bytes: Uint8Array): SpaceRequest {
   const flags = reader.done ? 0 : reader.byte();
   return {
     ...request,
-    ...((flags & 1) !== 0 && { readsAccess: true }),
     ...((flags & 2) !== 0 && { readsMembers: true }),
     ...((flags & 4) !== 0 && { held: readHeld(reader) }),
   };

@@ -338,7 +338,7 @@ function readFirstSettings(reader: Reader): Settings {
   return { copies, participants };
 }
 
-/** The fields that older releases neither write nor read. A version or a weight of 0 means that there is none. */
+/** The fields that the settings stored by 0.1.0c lack. A version or a weight of 0 means that there is none. */
 function writeLaterSettings(to: Writer, { change, participants }: Settings): void {
   if (change === undefined && participants.every(({ site }) => site === undefined)) return;
   to.varint(change?.version ?? 0);

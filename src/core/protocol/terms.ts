@@ -133,12 +133,16 @@ export type Effect =
       readonly node: string;
       readonly role: Role;
       /** See `Hello`. */
-      readonly agrees?: true | undefined;
-      readonly agreesInSpaces?: true | undefined;
-      readonly readsSpaces?: true | undefined;
       readonly hasSpaces?: true | undefined;
       readonly hasRestoredSpaces?: true | undefined;
-      readonly relays?: true | undefined;
+    }
+  /** The peer runs a release before `RELEASE_MIN`, and the link is about to close. */
+  | {
+      readonly type: 'outdated';
+      readonly link: LinkId;
+      readonly node: string;
+      readonly name: string;
+      readonly role: Role;
     }
   /** A member's liveness state has changed, as seen from this node. `reason` is human-readable. */
   | { readonly type: 'liveness'; readonly node: string; readonly state: PeerState; readonly reason: string }
@@ -177,7 +181,7 @@ export interface LinkStatus extends DeviceNamed {
   readonly node: string | null;
   readonly name: string | null;
   readonly role: Role | null;
-  /** The release of hearsay that the peer runs, such as `0.6.0`. Absent if it states none, like those up to 0.5.0. */
+  /** The release of hearsay that the peer runs, such as `0.6.0`. Absent if it states none, like a leaf of 0.5.0 or earlier. */
   readonly release?: string;
   /**
    * In a cluster of more than ten members: the two are not neighbours. The peer is then heard only every 25 s, and

@@ -6,7 +6,6 @@
  * - Its effects let a member revert the attempt, if another member has applied the write too (replica/retries).
  *
  * The path has the id, the expiry time and the node, so the attempts of one id are neighbours in the order of time.
- * Earlier releases store and expire the notes without reading them.
  */
 import { fromByteString, Reader, refuseUnless, toByteString, Writer } from '../../../crdts/encoding/bytes.ts';
 import { unlessMalformed } from '../../../crdts/errors/corruption.ts';

@@ -9,11 +9,10 @@
  * A *whole* token stands for everything that the session has seen, so any node can check it alone. It is small because
  * one marker dot stands for most of the clock (sync/clocks/clock-bases.ts).
  *
- * A *partial* token omits the dots that every member has, so the node that checks it must know that it has those. Older
- * builds issue such tokens, and so does a leaf with a large clock whose members run an older build.
+ * A *partial* token omits the dots that every member has, so the node that checks it must know that it has those. A leaf
+ * with a large clock issues one until it has a base, and clients keep those of earlier releases.
  *
- * Both kinds have one format. A whole token is flagged by a redundant zero byte in the varint that counts its actors. An
- * older build ignores that byte and applies the stricter rule for partial tokens.
+ * Both kinds have one format. A whole token is flagged by a redundant zero byte in the varint that counts its actors.
  *
  * A token larger than `SESSION_BYTES_MAX` is rejected with `SessionTooLarge`, never truncated.
  *

@@ -7,9 +7,8 @@
  *
  * - To a tally, it replies with a sketch that is long enough for the estimated difference (crdts/causality/clock-sketch.ts).
  * - A small clock, or one that differs almost everywhere, is sent whole.
- *
- * bucket-digest.ts serves the peers that know no sketches.
  */
+import { refuseUnless } from '../../../crdts/encoding/bytes.ts';
 import type { Clock } from '../../../crdts/causality/clock.ts';
 import {
   CELL_BYTES,
@@ -18,7 +17,6 @@ import {
   TALLY_BYTES,
   tallyOf,
 } from '../../../crdts/causality/clock-sketch.ts';
-import { bucketDigestOf, differingBuckets } from './bucket-digest.ts';
 
 /** The usual size of an actor's entry in a clock. */
 const ENTRY_BYTES = 11;
@@ -31,23 +29,16 @@ const SPARE_CELLS = 10;
 /** The longest sketch, about 1 MB. */
 export const SKETCH_CELLS_MAX = 65_536;
 
-/** Returns a tally or a hash for each bucket. An empty digest requests the whole clock. */
-export function digestOf(clock: Clock, readsSketches: boolean): Uint8Array {
-  if (!readsSketches) return bucketDigestOf(clock);
-  return clock.actorCount <= 3 * SPARE_CELLS ? new Uint8Array(0) : tallyOf(clock);
-}
+/** Returns a tally, or for a small clock an empty digest, which requests the whole clock. */
+export const digestOf = (clock: Clock): Uint8Array =>
+  clock.actorCount <= 3 * SPARE_CELLS ? new Uint8Array(0) : tallyOf(clock);
 
-/** Returns the sketch that answers a digest, or null if the digest is not a tally or the whole clock is shorter. */
+/** Returns the sketch that answers a digest, or null if the whole clock is requested or is shorter. Throws `Malformed`. */
 export function sketchFor(clock: Clock, digest: Uint8Array, retries: number): Uint8Array | null {
-  if (digest.length !== TALLY_BYTES) return null;
+  if (digest.length === 0) return null;
+  refuseUnless(digest.length === TALLY_BYTES, 'the length of a clock digest');
   const cellCount = Math.ceil(CELLS_PER_DIFFERENCE * estimateDifference(clock, digest) + SPARE_CELLS) * 2 ** retries;
   // Saving less than half is not worth the risk of a reconnect.
   const isShorter = 2 * CELL_BYTES * cellCount < ENTRY_BYTES * clock.actorCount;
   return isShorter && cellCount <= SKETCH_CELLS_MAX ? sketchOf(clock, cellCount) : null;
-}
-
-/** Returns the entries that answer a digest without a sketch, and a bitmap of their buckets. An empty one means all. */
-export function entriesFor(clock: Clock, digest: Uint8Array): { buckets: Uint8Array; entries: Clock } {
-  if (digest.length === 0 || digest.length === TALLY_BYTES) return { buckets: new Uint8Array(0), entries: clock };
-  return differingBuckets(clock, digest);
 }

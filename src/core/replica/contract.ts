@@ -93,7 +93,7 @@ export interface ReplicaOptions extends IdentityOptions {
   readonly journal?: JournalBounds | undefined;
   /** Whether the store is lost when this process ends. */
   readonly isEphemeral?: boolean | undefined;
-  /** Leaves only: the size of the history of unsent writes. With 0, they are sent as in earlier releases. For tests. */
+  /** Leaves only: the size of the history of unsent writes. With 0, they are sent as records, without batches. For tests. */
   readonly historyBytes?: number | undefined;
   /** Records per slice when a large container is removed. Default 128, which takes about 10 ms. */
   readonly removalRecords?: number | undefined;

@@ -80,8 +80,6 @@ export class Comparing {
     const { directory, lists, owners } = this.#parts;
     owners.merge(summary);
     peer.change = summary.change;
-    if (summary.participants.some(({ node, site }) => node === peer.node && site === undefined))
-      owners.forgetSite(peer.node);
     const differs = lists.hashes().map((hash, group) => hash !== summary.lists[group]);
     const differing = lists.slots.filter(({ number }) => differs[number % LIST_GROUPS]);
     lists.repair(peer, differing);

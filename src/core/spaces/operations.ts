@@ -149,9 +149,9 @@ export class Operations {
     const refuse = (reason: string, missing: readonly string[]): void =>
       done(new HearsayError('SpacesRefused', `Cannot change the number of copies. ${reason}`, { missing }));
     const { members } = owners;
-    const older = members.filter((node) => owners.siteOf(node) === undefined);
-    if (older.length > 0)
-      return refuse('Some members run an older release, or have not connected yet. Upgrade or start them.', older);
+    const unannounced = members.filter((node) => owners.siteOf(node) === undefined);
+    if (unannounced.length > 0)
+      return refuse('Some members have not connected yet. Start or remove them.', unannounced);
     const missing = members.filter((node) => node !== context.node && !peers.isReachable(node));
     if (missing.length > 0 && sizeOf(copies) < sizeOf(owners.copies as CopyCount))
       return refuse('To lower it, every member must be connected. Start or remove the others.', missing);

@@ -1,11 +1,11 @@
 /**
  * The cluster's settings for spaces, and the *owners* that follow from them: the members that a slot should be on.
  *
- * A member is a *participant* once it has learned that spaces are enabled. An older build never becomes one, and so owns
- * nothing. Members may disagree about owners for a while. That is safe, because only holders count for quorums.
+ * A member is a *participant* once it has learned that spaces are enabled. Members may disagree about owners for a
+ * while. That is safe, because only holders count for quorums.
  *
- * A member's *site* is its zone and its weight. Zones and weights apply only while every participant runs a release
- * that has them. Otherwise the members would compute different owners for good.
+ * A member's *site* is its zone and its weight. Zones and weights apply only while every participant has a site.
+ * An entry that an earlier release has stored lacks one until its member announces itself again.
  */
 import type { MemberStatus } from '../cluster/membership.ts';
 import { ownersOf, type Placed } from '../cluster/placement.ts';
@@ -44,7 +44,7 @@ const NO_SITE: Site = { zone: '', weight: 1 };
 
 const textOf = (site: Site | undefined): string => (site === undefined ? '' : `${site.weight} ${site.zone}`);
 
-/** An older release passes entries on without their sites, so at the same version one with a site wins. */
+/** At the same version, an entry with a site wins over one that an earlier release has stored without it. */
 const isNewer = (a: Participant, b: Participant): boolean =>
   (a.version - b.version || Number(a.isDraining) - Number(b.isDraining) || Number(textOf(a.site) > textOf(b.site))) > 0;
 
@@ -87,7 +87,7 @@ export class Owners {
     return this.change?.copies ?? this.firstCopies;
   }
 
-  /** Undefined if the member runs an older release, or has not announced itself. */
+  /** Undefined until the member has announced its site. */
   siteOf(node: string): Site | undefined {
     return this.#participants.get(node)?.site;
   }
@@ -180,15 +180,6 @@ export class Owners {
 
   changeCopies(copies: CopyCount): void {
     this.merge({ ...(this.settings as Settings), change: { version: nextVersion(this.change), copies } });
-  }
-
-  /** A member has sent its own entry without a site. If it had one, it was downgraded, and cannot withdraw that itself. */
-  forgetSite(node: string): void {
-    const known = this.#participants.get(node);
-    if (known?.site === undefined) return;
-    this.#participants.set(node, { node, version: nextVersion(known), isDraining: known.isDraining });
-    this.#parts.declared();
-    this.#update(true);
   }
 
   /** Stores the settings again. */

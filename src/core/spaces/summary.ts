@@ -10,7 +10,7 @@
 
 /**
  * Whether a member can own slots. Only an `active` one can. An `unaware` member has not learned that spaces are enabled:
- * it runs an older version, or has not connected since.
+ * it has not connected since.
  */
 export type Eligibility = 'active' | 'joining' | 'leaving' | 'removed' | 'unaware';
 

@@ -9,8 +9,7 @@
  * 3. A member's records go to a peer that has reported that it cannot reach that member.
  *
  * Every node sends the reports for rule 3, but only members act on them. That code is in second-hop.ts, which a web
- * page does not load. Rule 2 covers what rule 3 cannot: nodes further from the writer, routes through a leaf, and older
- * builds.
+ * page does not load. Rule 2 covers what rule 3 cannot: nodes further from the writer, and routes through a leaf.
  *
  *     A ── B ── this ── C      A's events are pushed to C as soon as they arrive here
  *

@@ -42,7 +42,7 @@ export class HeartbeatState {
     return this.#peerRestMs;
   }
 
-  /** Call it when the peer's hello shows that the peer understands rests. */
+  /** Call it after the hellos, unless the link is between two holders of a named space. */
   allowRest(): void {
     this.#mayRest = true;
   }

@@ -37,25 +37,13 @@ export interface PeerInfo extends DeviceNamed {
   readonly nonce: string;
   /** The path prefixes that the peer holds, or null if it holds everything. */
   readonly interests: readonly string[] | null;
-  /** See `Hello.readsGone`. */
-  readonly readsGone: boolean;
-  readonly readsSketches: boolean;
-  /** See `Hello.readsPartial`. */
-  readonly readsPartial: boolean;
-  readonly readsCompressed: boolean;
   /** See `Hello.readsUploads` and `Hello.judges`. */
   readonly readsUploads: boolean;
   readonly appliesRules: boolean;
-  /** See `Hello.keepsRefusals`. */
-  readonly keepsRefusals: boolean;
-  /** See `Hello.keepsStocks`. */
-  readonly keepsStocks: boolean;
   /** See `Hello.returns`. */
   readonly returns: boolean;
   /** See `Hello.keepsLost`. */
   readonly keepsLost: boolean;
-  readonly readsHorizon: boolean;
-  readonly readsCompressedUploads: boolean;
 }
 
 /** Whether a peer gets a writer's events only from here, and until when that is assumed. */

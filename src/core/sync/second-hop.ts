@@ -13,9 +13,9 @@
  * to a member only the records that came directly from their writer, because nodes further away do not know the other
  * routes (forwarding.ts handles those). Leaves have few links, so records are forwarded to a leaf however they arrived.
  *
- * Forwarding affects only latency. A round delivers what is not forwarded, for example if the chosen node runs an older
- * build. Above ten members that is the usual case, because only a member's neighbours get its report. They deliver the first write by
- * a round, and forward the later ones by rule 2.
+ * Forwarding affects only latency. A round delivers what is not forwarded. Above ten members that is the usual
+ * case, because only a member's neighbours get its report. They deliver the first write by a round, and forward the later ones by
+ * rule 2.
  */
 import type { SentRecord } from '../../../crdts/records/record.ts';
 import type { Identity } from '../cluster/identity.ts';
@@ -53,7 +53,7 @@ export class SecondHop {
 
   /**
    * Returns the members that the peer on `link` reports as not connected or as suspect. Heartbeats add what `linked`
-   * cannot express: that a peer suspects all members, and the view of an older build.
+   * cannot express: that a peer suspects all members.
    */
   unreachableFrom(link: Link, members: Iterable<string>): string[] {
     const suspects = readIds(this.#suspects.get(link) ?? new Uint8Array());

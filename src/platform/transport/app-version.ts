@@ -1,6 +1,6 @@
 /**
- * How the version of an app travels. A leaf states it in the URL of each WebSocket, which covers every kind of connection,
- * and which members of earlier releases ignore. A member states its minimum in the reason with which it closes.
+ * How the version of an app travels. A leaf states it in the URL of each WebSocket, which covers every kind of connection.
+ * A member states its minimum in the reason with which it closes.
  *
  * The close code is `VersionMismatch`, because leaves of all releases then back off, keep their work and show the reason.
  */

@@ -11,8 +11,6 @@ import { CARRIER_QUERY, CARRIER_WINDOW_BYTES, Channels } from './channels.ts';
 import type { Connection, Dial, DialOnce } from './contract.ts';
 import { withQuery } from './member-dial.ts';
 
-const TOO_OLD = 'The member does not support files or agreement in spaces. Upgrade it.';
-
 /** One space's use of a carrier, from its dial until its channel has closed. */
 interface User {
   readonly node: Uint8Array;
@@ -60,8 +58,7 @@ class Carrier {
   }
 
   #opened(connection: Connection): void {
-    // An older member takes the carrier for one feature connection, and greets.
-    connection.onMessage = () => connection.close('VersionMismatch', TOO_OLD);
+    connection.onMessage = () => connection.close('Malformed', 'This connection carries only channels.');
     connection.onClose = (code, reason) => this.#failed(new HearsayError(code, reason));
     const closed = (code: string): void => this.#left(code === 'Silence');
     this.#open = { connection, channels: new Channels(connection, { windowBytes: CARRIER_WINDOW_BYTES, closed }) };

@@ -72,8 +72,11 @@ export interface Connection {
   admit?(user: string | null, revoke: () => void): boolean;
   /** On an accepted connection: the version of the app that the peer has stated (app-version.ts). */
   appVersion?: number | undefined;
-  /** If present, call it once the peer has proven a token. If it returns false, it has closed `sealed`. */
-  admitLeaf?: (sealed: Connection) => boolean;
+  /**
+   * If present, call it once the peer is authenticated. `isOutdated` means that its handshake is that of an unsupported release.
+   * If it returns false, it has closed `sealed`.
+   */
+  checkVersion?: (sealed: Connection, isOutdated: boolean) => boolean;
 }
 
 /** A connection attempt. */

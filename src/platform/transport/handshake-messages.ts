@@ -5,11 +5,13 @@
 import { type Primitives, TAG_BYTES } from '../auth/primitives.ts';
 import { EPHEMERAL_BYTES } from './noise.ts';
 
-/** The handshake and frame versions that this build supports. */
-export const VERSION_MIN = 1;
-export const VERSION_MAX = 2;
-/** From this version on, a connection also carries notices (sealed.ts). */
-export const VERSION_NOTICES = 2;
+/** The handshake and frame version of this build. */
+export const VERSION = 2;
+/**
+ * The version of the releases up to 0.2.0. A listener still offers it and checks such a proof, only so that it can name the
+ * peer to the operator before it turns it away.
+ */
+export const VERSION_OUTDATED = 1;
 
 /** Every handshake message begins with `hsl`. Protocol messages are msgpack arrays and never do. */
 export const MAGIC = Uint8Array.of(0x68, 0x73, 0x6c);
@@ -49,10 +51,4 @@ export const isPart = (bytes: Uint8Array, part: number): boolean =>
 /** Detects a msgpack array, which is the hello of a node without a key. */
 export function looksUnsealed([first = 0]: Uint8Array): boolean {
   return (first >= 0x90 && first <= 0x9f) || first === 0xdc || first === 0xdd;
-}
-
-/** Returns the highest version that both sides support, or undefined if there is none. */
-export function versionOf(versionMin: number, versionMax: number): number | undefined {
-  const version = Math.min(versionMax, VERSION_MAX);
-  return version >= Math.max(versionMin, VERSION_MIN) ? version : undefined;
 }

@@ -27,10 +27,7 @@ import {
   NONCE_BYTES,
   PROOF,
   OUTCOMES,
-  VERSION_MAX,
-  VERSION_MIN,
-  VERSION_NOTICES,
-  versionOf,
+  VERSION,
 } from './handshake-messages.ts';
 import { Initiator } from './noise.ts';
 import { Sealed, type SealedConnection } from './sealed.ts';
@@ -78,8 +75,8 @@ export function sealAsDialer(
   handshake.expect((challenge) => {
     const terms = termsOf(challenge, options);
     if (typeof terms === 'string') return handshake.refuse(terms, SENT_CODES[terms]);
-    const { version, psk, keyTag } = terms;
-    const open = openPart(credentials, version);
+    const { psk, keyTag } = terms;
+    const open = openPart(credentials);
     const initiator = new Initiator(primitives, psk, concat([challenge, open]));
     handshake.send(concat([open, initiator.write(self().node)]));
     handshake.expect((answer) => {
@@ -91,9 +88,7 @@ export function sealAsDialer(
       handshake.send(read.keys.sealer.seal([]));
       const node = Uint8Array.from(read.payload.subarray(0, NODE_BYTES));
       handshake.finish();
-      opened(
-        new Sealed(connection, read.keys, { kind: 'member', node }, { keyTag, hasNotices: version >= VERSION_NOTICES }),
-      );
+      opened(new Sealed(connection, read.keys, { kind: 'member', node }, keyTag));
     });
   });
   return { cancel: () => handshake.abandon() };
@@ -118,11 +113,10 @@ export function sealedDial(
 function termsOf(
   bytes: Uint8Array,
   { primitives, credentials, self }: SealDialOptions,
-): HandshakeCode | { readonly version: number; readonly psk: Uint8Array; readonly keyTag?: Uint8Array } {
+): HandshakeCode | { readonly psk: Uint8Array; readonly keyTag?: Uint8Array } {
   if (!isPart(bytes, CHALLENGE)) return looksUnsealed(bytes) ? 'KeyUnexpected' : 'Malformed';
   const [versionMin = 0, versionMax = 0] = bytes.subarray(HEAD_BYTES);
-  const version = versionOf(versionMin, versionMax);
-  if (version === undefined) return 'VersionMismatch';
+  if (VERSION < versionMin || VERSION > versionMax) return 'VersionMismatch';
   if (bytes.length !== CHALLENGE_BYTES) return 'Malformed';
   const nonce = bytes.subarray(HEAD_BYTES + 2, HEAD_BYTES + 2 + NONCE_BYTES);
   const keyHint = bytes.subarray(-2 * HINT_BYTES, -HINT_BYTES);
@@ -134,18 +128,19 @@ function termsOf(
     cluster.length > 0 && !primitives.isEqual(clusterHint, NO_HINT) && !isHint(clusterHint, cluster);
   // A leaf cannot check the key hint. If a member's key matches, the hello deals with a different cluster id.
   if (credentials.kind === 'leaf')
-    return isOtherCluster ? 'ClusterMismatch' : { version, psk: credentials.token.sealPsk(primitives) };
+    return isOtherCluster ? 'ClusterMismatch' : { psk: credentials.token.sealPsk(primitives) };
   const keys = typeof credentials.key === 'function' ? credentials.key() : [credentials.key];
   const key = keys.find(({ discoveryTag }) => isHint(keyHint, discoveryTag));
-  if (key !== undefined) return { version, psk: key.sealPsk, keyTag: key.discoveryTag };
+  if (key !== undefined) return { psk: key.sealPsk, keyTag: key.discoveryTag };
   return isOtherCluster ? 'ClusterMismatch' : 'WrongKey';
 }
 
 /** Builds the unencrypted part of the proof. */
-function openPart(credentials: Credentials, version: number): Uint8Array {
+function openPart(credentials: Credentials): Uint8Array {
   const isLeaf = credentials.kind === 'leaf';
   const claims = isLeaf ? credentials.token.claimBytes : new Uint8Array(0);
   const kind = isLeaf ? LEAF : MEMBER;
-  const fixed = [PROOF, VERSION_MIN, VERSION_MAX, version, kind, claims.length >> 8, claims.length & 0xff];
+  // The lowest version of this side, the highest, and the chosen one.
+  const fixed = [PROOF, VERSION, VERSION, VERSION, kind, claims.length >> 8, claims.length & 0xff];
   return concat([MAGIC, Uint8Array.from(fixed), claims]);
 }

@@ -18,6 +18,7 @@ import type { ClusterKey } from '../auth/key.ts';
 import { nodePrimitives } from '../auth/node-primitives.ts';
 import { CLAIMS_BYTES_MAX, decodeClaims } from '../auth/token.ts';
 import { type Claim, FairShare, userOf } from '../../core/cluster/fair-share.ts';
+import { OUTDATED_REASONS } from '../../core/protocol/messages.ts';
 import { hostOf, TOO_MANY } from './connection-limit.ts';
 import type { Connection } from './contract.ts';
 import { Handshake, type HandshakeCode, SENT_CODES } from './handshake.ts';
@@ -39,10 +40,8 @@ import {
   PROOF_OPEN_BYTES,
   PROOF_SEALED_BYTES,
   OUTCOMES,
-  VERSION_MAX,
-  VERSION_MIN,
-  VERSION_NOTICES,
-  versionOf,
+  VERSION,
+  VERSION_OUTDATED,
 } from './handshake-messages.ts';
 import { Responder } from './noise.ts';
 import type { SealSelf } from './seal-dialer.ts';
@@ -145,7 +144,7 @@ export class SealListener {
     const nonce = nodePrimitives.randomBytes(NONCE_BYTES);
     const keyHint = hint(nodePrimitives, (this.#keys()[0] as ClusterKey).discoveryTag, nonce);
     const clusterHint = cluster.length === 0 ? NO_HINT : hint(nodePrimitives, cluster, nonce);
-    return concat([MAGIC, Uint8Array.of(CHALLENGE, VERSION_MIN, VERSION_MAX), nonce, keyHint, clusterHint]);
+    return concat([MAGIC, Uint8Array.of(CHALLENGE, VERSION_OUTDATED, VERSION), nonce, keyHint, clusterHint]);
   }
 
   #proven(connection: Connection, handshake: Handshake, challenge: Uint8Array, proof: Uint8Array): void {
@@ -161,6 +160,9 @@ export class SealListener {
     // From here on, the peer is known to hold the secret, and its proof is not a replay.
     const node = Uint8Array.from(payload);
     const proven = isLeaf ? this.#checkClaims(claimBytes, node) : ({ kind: 'member', node } as const);
+    const isOutdated = open[KIND_AT - 1] === VERSION_OUTDATED;
+    // A leaf that hears of a revoked token may erase its spaces.
+    if (isOutdated && typeof proven === 'string') return handshake.refuse('VersionMismatch');
     const outcome = typeof proven === 'string' ? proven : 'Welcome';
     const answer = responder.write(concat([self().node, Uint8Array.of(OUTCOMES.indexOf(outcome))]));
     if (answer === undefined) return handshake.refuse('Malformed');
@@ -170,9 +172,9 @@ export class SealListener {
       if (answer.keys.opener.open(confirmation)?.length !== 0) return handshake.refuse('WrongKey');
       handshake.finish();
       this.#forget(handshake);
-      const hasNotices = (open[KIND_AT - 1] as number) >= VERSION_NOTICES;
-      const sealed = new Sealed(connection, answer.keys, proven, { keyTag: key.discoveryTag, hasNotices });
-      if (proven.kind === 'leaf' && connection.admitLeaf?.(sealed) === false) return;
+      const sealed = new Sealed(connection, answer.keys, proven, key.discoveryTag);
+      if (connection.checkVersion?.(sealed, isOutdated) === false) return;
+      if (isOutdated) return sealed.close('VersionMismatch', OUTDATED_REASONS[proven.kind]);
       const refuse = (): void => sealed.close(...TOO_MANY);
       if (connection.admit?.(proven.kind === 'leaf' ? userOf(proven.claims) : null, refuse) === false) return refuse();
       this.#openedCount++;
@@ -198,8 +200,8 @@ export class SealListener {
 function problemWithProof(bytes: Uint8Array): HandshakeCode | undefined {
   if (!isPart(bytes, PROOF)) return looksUnsealed(bytes) ? 'KeyUnexpected' : 'Malformed';
   const [versionMin = 0, versionMax = 0, version, kind] = bytes.subarray(HEAD_BYTES);
-  const ours = versionOf(versionMin, versionMax);
-  if (ours === undefined) return 'VersionMismatch';
+  const ours = Math.min(versionMax, VERSION);
+  if (ours < Math.max(versionMin, VERSION_OUTDATED)) return 'VersionMismatch';
   const claimBytes = bytes.length - PROOF_OPEN_BYTES - PROOF_SEALED_BYTES;
   const [high = 0, low = 0] = bytes.subarray(CLAIMS_LENGTH_AT);
   const isWhole = claimBytes === high * 256 + low;

@@ -44,7 +44,7 @@ export interface SealedConnection extends Connection {
   onNotice: ((bytes: Uint8Array) => void) | undefined;
   /** Called just before `onClose`, which belongs to the connection's user. */
   onEnd: (() => void) | undefined;
-  /** Like `send`. It needs `session.hasNotices`. */
+  /** Like `send`. */
   sendNotice(bytes: Uint8Array): void;
 }
 
@@ -54,7 +54,6 @@ export interface Session {
   readonly hash: Uint8Array;
   /** The discovery tag of the cluster key that authenticated it. Undefined on a leaf. */
   readonly keyTag: Uint8Array | undefined;
-  readonly hasNotices: boolean;
 }
 
 const NOTICE = Uint8Array.of(0x80, 0);
@@ -81,8 +80,8 @@ export class Sealed implements SealedConnection {
   onNotice: ((bytes: Uint8Array) => void) | undefined;
   onEnd: (() => void) | undefined;
 
-  constructor(inner: Connection, { sealer, opener, hash }: Keys, proven: Proven, terms: Omit<Session, 'hash'>) {
-    this.session = { ...terms, hash };
+  constructor(inner: Connection, { sealer, opener, hash }: Keys, proven: Proven, keyTag: Session['keyTag']) {
+    this.session = { keyTag, hash };
     this.remote = inner.remote;
     this.appVersion = inner.appVersion;
     this.proven = proven;
@@ -148,7 +147,7 @@ export class Sealed implements SealedConnection {
 
   #deliver(content: Uint8Array): void {
     for (let at = 0; at < content.length && this.#end === undefined; ) {
-      const isNotice = this.session.hasNotices && content[at] === NOTICE[0] && content[at + 1] === NOTICE[1];
+      const isNotice = content[at] === NOTICE[0] && content[at + 1] === NOTICE[1];
       if (isNotice) at += NOTICE.length;
       let length = 0;
       for (let scale = 1; scale <= 128 ** 2; scale *= 128) {

@@ -57,8 +57,6 @@ type Result = Answer | Commanded['error'] | undefined;
 /** The longest delay that timers support. */
 const TIMER_MS_MAX = 2 ** 31 - 1;
 
-const LANE = { byte: LANE_BYTE, flag: 'agrees' } as const;
-
 export class Driver {
   readonly lanes: Lanes;
   readonly #options: DriverOptions;
@@ -93,9 +91,8 @@ export class Driver {
     this.#id = node.id;
     this.#disk = vote.disk;
     this.#saver = new ViewSaver(node, store);
-    this.lanes = new Lanes(node, LANE, {
-      opened: (link, peer, hello) =>
-        this.#run((machine, at) => machine.connect(link, peer, at, hello?.agreesInSpaces !== true)),
+    this.lanes = new Lanes(node, LANE_BYTE, {
+      opened: (link, peer) => this.#run((machine, at) => machine.connect(link, peer, at)),
       received: (link, bytes) => this.#run((machine, at) => machine.receive(link, bytes, at)),
       closed: (link) => this.#run((machine, at) => machine.disconnect(link, at)),
     });

@@ -29,7 +29,6 @@ const STOPPED =
 
 const BLOCKERS = {
   absent: 'is not connected',
-  unsupported: 'runs a version without agreement, and must be upgraded',
   stopped: 'cannot store its voting state, and must be restarted',
 } as const;
 

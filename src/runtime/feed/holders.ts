@@ -16,7 +16,7 @@ export class Holders {
   readonly #changed: (space: string) => void;
   readonly #local: Holder;
   readonly #remote = new Map<string, RemoteHolder>();
-  /** The members whose tunnels have closed. An older release refuses every one. */
+  /** The members whose tunnels have closed. */
   readonly #closed = new Map<string, { readonly count: number; readonly retryMs: number }>();
   /** When a read last failed at each member. */
   readonly #failedMs = new Map<string, number>();
@@ -79,7 +79,7 @@ export class Holders {
     const rankOf = (node: string): number => Math.max(forgivenMs, this.#failedMs.get(node) ?? forgivenMs);
     const [node] = nodes.filter((each) => serving?.has(each)).sort((a, b) => rankOf(a) - rankOf(b));
     if (node !== undefined) return node;
-    const text = `No holder of the space ${JSON.stringify(space)} is connected and supports change feeds.`;
+    const text = `No holder of the space ${JSON.stringify(space)} is connected.`;
     throw new HearsayError('SpaceUnavailable', text, { space });
   }
 

@@ -147,8 +147,8 @@ export class RemoteHolder implements Holder {
       else if (kind === CHANGED) events.changed(decodeUtf8(body));
       else pending?.settle(kind === FAILED ? new HearsayError(...(unpack(body) as [ErrorCode, string])) : body);
     });
-    channel.onClose = (code, reason) => {
-      this.#fail(code === 'Refused' ? 'It runs a release without change feeds. Upgrade it.' : reason);
+    channel.onClose = (_, reason) => {
+      this.#fail(reason);
       events.closed();
     };
   }

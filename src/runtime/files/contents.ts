@@ -423,7 +423,7 @@ export class FileContents {
    * its owner may be freeing it at this moment.
    */
   async #restore(request: Upload, description: FileDescription, asker: Asker): Promise<boolean> {
-    // The undo of an earlier release does not say what it has seen, and concerns the winner alone.
+    // A request that does not say what it has seen concerns the winner alone.
     const winner = this.#descriptionAt(request.key);
     const id = { ...request, replaces: request.replaces ?? (winner === undefined ? [] : [winner.file]) };
     const own = this.#ownBlob(id);

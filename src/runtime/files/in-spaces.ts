@@ -97,8 +97,7 @@ export class FilesInSpaces {
    */
   async tunnel(visit: FileVisit, rights: Grant | undefined, preferred: unknown): Promise<[Channel, Uint8Array]> {
     const { space, address, signal } = visit;
-    const { spaces: _, ...grant } = rights ?? {};
-    const header = encodeVisitor({ space, address, proof: rights && { node: '', grant: grant as Grant } });
+    const header = encodeVisitor({ space, address, proof: rights && { node: '', grant: rights } });
     const rank = (node: string): number =>
       2 * Number(this.#spaces.running.isSuspected(node)) + Number(node !== preferred);
     let reason = 'None is connected.';
@@ -113,7 +112,7 @@ export class FilesInSpaces {
   }
 }
 
-/** Resolves with the reason if the tunnel closes first. A holder of an earlier release refuses it. */
+/** Resolves with the reason if the tunnel closes first. */
 function firstMessageOf(tunnel: Channel): Promise<Uint8Array | string> {
   const timer = idle(setTimeout(() => tunnel.close('Silence', 'The holder does not answer.'), HOLDER_MS));
   return new Promise<Uint8Array | string>((resolve) => {

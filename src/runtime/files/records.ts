@@ -1,6 +1,6 @@
 /**
  * How a member stores the contents of files: as system records. Members replicate, repair and back up those like any
- * other record, and never send them to a leaf. Older versions do the same without knowing what they are.
+ * other record, and never send them to a leaf.
  *
  *     SYSTEM f <place> <owner>           the header: key, file id, number of chunks, size, state
  *     SYSTEM F <place> <owner> h         the hash list

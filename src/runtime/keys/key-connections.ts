@@ -66,12 +66,12 @@ export class KeyConnections {
     const id = this.#open.get(connection) as string;
     // With this code, every kind of peer dials again. It then succeeds, or learns `WrongKey`.
     if (!this.#keys.has(id)) return connection.close('Lost', 'the cluster key of this connection has ended');
-    const { proven, session } = connection;
+    const { proven } = connection;
     if (proven.kind !== 'leaf' || !mayExchange) return;
     this.#keys.proved(proven.claims, id);
     if (ring.keys[0]?.id === ring.current) return;
     uses.note('device', proven.claims, isOld(ring, id));
-    if (!isOld(ring, id) || !session.hasNotices) return;
+    if (!isOld(ring, id)) return;
     // The device may save the secret even if its confirmation is lost.
     this.#keys.onToken(proven.claims, current.id, false);
     connection.sendNotice(secretFor(current, proven.claims));
@@ -84,13 +84,6 @@ export class KeyConnections {
     this.#open.set(connection, current.id);
     uses.note('device', claims, false);
     this.#keys.proved(claims, current.id);
-  }
-
-  /** Notes the connected devices that cannot exchange a token, so that another device with the same token does not hide them. */
-  noteEarlierReleases(): void {
-    for (const [{ proven, session }, id] of this.#open)
-      if (proven.kind === 'leaf' && !session.hasNotices && isOld(this.#keys.ring, id))
-        this.#keys.uses.note('device', proven.claims, true);
   }
 
   /** The newest connection to a member. */

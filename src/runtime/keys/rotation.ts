@@ -247,7 +247,6 @@ export class KeyRotation {
     try {
       checkNotReplaced();
       if (typeof connection === 'string') return { member, problem: connection };
-      if (!connection.session.hasNotices) return { member, problem: 'runs an earlier release; upgrade it' };
       const answer = await new Promise<KeyAnswer | undefined>((resolve) => {
         timer = setTimeout(() => resolve(undefined), ANSWER_MS).unref();
         this.#asked.set(serial, { connection, resolve });
@@ -308,7 +307,6 @@ export class KeyRotation {
     const error = this.#carryOut(request);
     const { ring, sinceMs, isSaved, connections, uses } = keyring;
     const { wanted = '', usesAfter } = request;
-    if (usesAfter === '') connections.noteEarlierReleases();
     const more =
       usesAfter === undefined ? { hashes: connections.hashes() } : { hashes: [], uses: uses.page(usesAfter) };
     return { ring, sinceMs, isSaved, ...more, secret: keyring.get(wanted)?.text(), error };

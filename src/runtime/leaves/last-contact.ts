@@ -9,7 +9,7 @@
 import type { Actor } from '../../../crdts/causality/dot.ts';
 import type { OrderedStore } from '../../../crdts/ordered/store.ts';
 
-/** In the key space of a leaf's own state (sync/key-spaces.ts). Versions that do not know this key ignore it. */
+/** In the key space of a leaf's own state (sync/key-spaces.ts). */
 const KEY = 'h\0\0C';
 /** An idle leaf commits this often, only to store the time. A shorter interval wears flash storage. */
 const IDLE_LAG_MS = 60_000;

@@ -29,7 +29,7 @@ import { type Node, now } from '../node/node.ts';
 import type { Config, TokenFunction } from '../options/options.ts';
 import { isJwtRefusal, redeemJwt } from './redeem-jwt.ts';
 
-/** In the key space of a leaf's own state (key-spaces.ts). Versions that do not know this key ignore it. */
+/** In the key space of a leaf's own state (key-spaces.ts). */
 const KEY = 'h\0\0t';
 
 /** The pause after a call doubles between these, until a token works. Up to half of it is taken off at random. */

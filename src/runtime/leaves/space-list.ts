@@ -2,7 +2,7 @@
 import { decodeUtf8, encodeUtf8, fromByteString, toByteString } from '../../../crdts/encoding/bytes.ts';
 import type { Key, OrderedStore } from '../../../crdts/ordered/store.ts';
 
-/** Followed by a space's name in UTF-8. Versions that do not know these keys ignore them. */
+/** Followed by a space's name in UTF-8. */
 export const SPACE_LIST = 'h\0\0e';
 export const SPACE_LIST_END = 'h\0\0f';
 

@@ -20,7 +20,7 @@ import { SYSTEM } from '../../../crdts/encoding/path.ts';
 import type { OrderedStore } from '../../../crdts/ordered/store.ts';
 import { isTransferPath } from '../../../crdts/stocks/stock-path.ts';
 
-/** In the key space of a leaf's own state (sync/key-spaces.ts). Versions that do not know this key ignore it. */
+/** In the key space of a leaf's own state (sync/key-spaces.ts). */
 export const UNSENT_KEY = 'h\0\0u';
 /** Each group adds about 14 bytes to every commit while its writes are unsent. */
 const GROUPS_MAX = 16;

@@ -4,7 +4,7 @@ import { Channels } from '../../platform/transport/channels.ts';
 import type { Connection, DialOnce } from '../../platform/transport/contract.ts';
 import type { DialledLink } from './mesh.ts';
 
-/** The link's member must have the flag `relays`. `node` is the id under which the leaf acts on the channel. */
+/** `node` is the id under which the leaf acts on the channel. */
 export const openChannel = (link: DialledLink, node: string, query: string): Connection =>
   (link.channels ??= new Channels(link.connection)).open(unhex(node), query);
 

@@ -2,7 +2,7 @@
  * A *lane*: the messages of agreement, or of spaces, on a link between two members. They start with the lane's byte and
  * are split off before the replica sees them, so they wait neither for its send queue nor for the store's commits.
  *
- * A lane opens when the replica has accepted the peer's hello, and that hello is from a member that supports the lane.
+ * A lane opens when the replica has accepted the peer's hello, and that hello is from a member.
  * The peer's lane may open first, so early messages are held. They are also held while the peer is listed as having left.
  *
  * The lane's byte alone means that the sender has stopped using it. The receiver then treats it as disconnected.
@@ -15,15 +15,8 @@ import type { Node } from '../node/node.ts';
 const HELD_BYTES_MAX = BUFFER_BYTES_MAX;
 const HELD_MAX = 1_000;
 
-export interface LaneKind {
-  /** The first byte of every message. */
-  readonly byte: number;
-  /** The flag by which a hello announces support. */
-  readonly flag: 'agrees' | 'readsSpaces';
-}
-
 export interface LaneEvents {
-  opened(link: LinkId, peer: string, greeting?: Greeting): void;
+  opened(link: LinkId, peer: string): void;
   received(link: LinkId, bytes: Uint8Array): void;
   closed(link: LinkId): void;
 }
@@ -32,16 +25,13 @@ export interface LaneEvents {
 export interface Greeting {
   readonly node: string;
   readonly role: 'member' | 'leaf';
-  readonly agrees?: boolean | undefined;
-  readonly agreesInSpaces?: boolean | undefined;
-  readonly readsSpaces?: boolean | undefined;
   readonly hasSpaces?: boolean | undefined;
   readonly hasRestoredSpaces?: boolean | undefined;
 }
 
 interface Lane {
   readonly connection: Connection;
-  state: 'greeting' | 'waiting' | 'open' | 'stopped' | 'unsupported';
+  state: 'greeting' | 'waiting' | 'open' | 'stopped' | 'leaf';
   peer: string;
   greeting?: Greeting;
   held: Uint8Array[];
@@ -50,7 +40,8 @@ interface Lane {
 
 export class Lanes {
   readonly #node: Node;
-  readonly #kind: LaneKind;
+  /** The first byte of every message. */
+  readonly #byte: number;
   readonly #events: LaneEvents;
   /** Links that await a hello. */
   readonly #greeting = new Map<LinkId, Lane>();
@@ -58,8 +49,8 @@ export class Lanes {
   readonly #lanes = new Map<LinkId, Lane>();
   #isStopped = false;
 
-  constructor(node: Node, kind: LaneKind, events: LaneEvents) {
-    this.#kind = kind;
+  constructor(node: Node, byte: number, events: LaneEvents) {
+    this.#byte = byte;
     this.#node = node;
     this.#events = events;
   }
@@ -71,7 +62,7 @@ export class Lanes {
     const { onMessage, onClose } = connection;
     connection.onMessage = (bytes) => {
       // The replica refuses a lane's message from a peer that may not send one.
-      if (bytes[0] !== this.#kind.byte || lane.state === 'unsupported') return onMessage(bytes);
+      if (bytes[0] !== this.#byte || lane.state === 'leaf') return onMessage(bytes);
       this.#node.meter.bytesReceived += bytes.length;
       this.#take(link, lane, bytes);
     };
@@ -89,9 +80,12 @@ export class Lanes {
     this.#greeting.delete(link);
     lane.peer = node;
     lane.greeting = greeting;
-    lane.state = role === 'member' && greeting[this.#kind.flag] === true ? 'waiting' : 'unsupported';
-    if (lane.state === 'unsupported') lane.held = [];
-    if (role !== 'member') return;
+    if (role === 'leaf') {
+      lane.state = 'leaf';
+      lane.held = [];
+      return;
+    }
+    lane.state = 'waiting';
     this.#lanes.set(link, lane);
     this.membersChanged();
   }
@@ -110,7 +104,7 @@ export class Lanes {
       if (status === 'left' || status === 'removed') continue;
       lane.state = 'open';
       if (this.#isStopped) this.#stop(lane);
-      else this.#events.opened(link, lane.peer, lane.greeting);
+      else this.#events.opened(link, lane.peer);
       for (const bytes of lane.held.splice(0)) this.#take(link, lane, bytes);
     }
   }
@@ -163,7 +157,7 @@ export class Lanes {
 
   #stop(lane: Lane): void {
     lane.state = 'stopped';
-    lane.connection.send(Uint8Array.of(this.#kind.byte));
+    lane.connection.send(Uint8Array.of(this.#byte));
   }
 
   /** The hellos of the members whose lanes are open or about to open. */
@@ -173,9 +167,9 @@ export class Lanes {
   }
 
   /** Whether a member can take part, or why not. */
-  reachOf(peer: string): 'open' | 'stopped' | 'unsupported' | 'absent' {
+  reachOf(peer: string): 'open' | 'stopped' | 'absent' {
     this.prune();
     const states = [...this.#lanes.values()].filter((lane) => lane.peer === peer).map(({ state }) => state);
-    return (['open', 'stopped', 'unsupported'] as const).find((state) => states.includes(state)) ?? 'absent';
+    return (['open', 'stopped'] as const).find((state) => states.includes(state)) ?? 'absent';
   }
 }

@@ -99,8 +99,8 @@ export interface Refusal {
 export interface MeshLink {
   /** What is known of the dialled address. Undefined if the connection was accepted. */
   readonly expected?: Expected | undefined;
-  /** Reports the node id and the flag `relays` from the hello. Later calls are ignored. */
-  identified(node: string, relays?: boolean): void;
+  /** Reports the node id from the hello. Later calls are ignored. */
+  identified(node: string): void;
   /** Reports that the connection ended. Needed only if the caller later replaces its `onClose`. Idempotent. */
   ended(code: string, reason: string): void;
 }
@@ -111,7 +111,6 @@ export interface DialledLink {
   readonly url: string;
   readonly connection: Connection;
   /** Whether the member accepts channels. */
-  readonly relays: boolean | undefined;
   /** Made on first use. */
   channels?: Channels;
 }
@@ -460,7 +459,7 @@ export class Mesh {
       expected: attempt === null ? undefined : this.#expectedAt(attempt.url),
       node: null,
       isOver: false,
-      identified: (node, relays) => this.#identified(link, node, relays),
+      identified: (node) => this.#identified(link, node),
       ended: (code, reason) => this.#ended(link, code, reason),
     };
     return link;
@@ -484,7 +483,7 @@ export class Mesh {
     if (this.#isPaused) connection.close(...PAUSED);
   }
 
-  #identified(link: Link, node: string, relays: boolean | undefined): void {
+  #identified(link: Link, node: string): void {
     if (link.isOver || link.node !== null || this.#isStopped) return;
     // The replica closes this link with `SelfConnection`, which marks the address as this node's own.
     if (node === this.#options.self()) return;
@@ -495,9 +494,7 @@ export class Mesh {
     const { attempt } = link;
     link.attempt = null;
     if (attempt !== null) {
-      this.dialled.add(
-        (link.dialled = { node, relays, url: attempt.url, connection: attempt.connection as Connection }),
-      );
+      this.dialled.add((link.dialled = { node, url: attempt.url, connection: attempt.connection as Connection }));
       this.#reached(attempt, node);
       this.onDialled?.();
     }

@@ -4,6 +4,7 @@ import type { DialOnce } from '../../platform/transport/contract.ts';
 import type { Mesh, MeshStatus } from './mesh.ts';
 import type { DiscoveryStatus } from '../../platform/discovery/contract.ts';
 import type { Node } from '../node/node.ts';
+import type { Role } from '../../core/protocol/terms.ts';
 import type { Config } from '../options/options.ts';
 import type { SignIn } from '../leaves/sign-in.ts';
 
@@ -19,6 +20,11 @@ export interface PeersStatus extends MeshStatus {
    * Absent if that is unknown, as in a page.
    */
   readonly machineAddresses?: readonly string[];
+  /**
+   * The peers that this node has turned away in the last five minutes, because their release of hearsay is too old. Absent if
+   * there are none. `node` and `name` are null if the peer was turned away before it stated them.
+   */
+  readonly outdated?: readonly { readonly node: string | null; readonly name: string | null; readonly role: Role }[];
 }
 
 export interface NetworkOptions {

@@ -198,9 +198,11 @@ export class Peers implements Network {
       identified: (node, greeting) => {
         // Without a key, only the hello tells a leaf that states no version from a member.
         if (greeting.role === 'leaf' && !this.versionGate.admitLeaf(connection, 'sync')) return;
-        meshLink?.identified(node, greeting.relays);
+        this.versionGate.accepted(node);
+        meshLink?.identified(node);
         for (const lanes of this.#users.lanes()) lanes.identified(greeting.link, greeting);
       },
+      outdated: (peer) => this.versionGate.listOldRelease(connection, peer),
     });
     if (id !== undefined && proven?.role !== 'leaf') for (const lanes of this.#users.lanes()) lanes.add(id, connection);
     if (id !== undefined && !isDialer && proven?.role !== 'member') this.#users.channels?.add(connection);
@@ -335,6 +337,7 @@ export class Peers implements Network {
   status(): PeersStatus {
     const discovery = this.#discovery?.status;
     const interfaces = this.#machine?.interfaces();
+    const outdated = this.versionGate.oldReleases();
     const sightings = discovery?.sightings.map((each) => ({
       ...each,
       isOurs: this.#config.keyring?.has(each.tag) === true,
@@ -345,6 +348,7 @@ export class Peers implements Network {
       discovery: discovery && sightings ? { ...discovery, sightings } : null,
       swarmConnections: this.#swarm?.connectionCount ?? null,
       ...(interfaces && { machineAddresses: networkAddressesOf(interfaces) }),
+      ...(outdated.length > 0 && { outdated }),
     };
   }
 

@@ -1,6 +1,6 @@
 /**
  * Refuses the writes of a member that knows that it was removed. No other node would receive them. The code is `Leaving`,
- * on which clients of all releases move on to another node.
+ * on which clients move on to another node.
  *
  * A member that has left and is started again takes writes. It rejoins by itself, so it is only cut off.
  */

@@ -15,6 +15,7 @@ import { GOODBYE_MS } from './limits.ts';
 import type { Logger } from './logger.ts';
 
 type Identified = Extract<Effect, { type: 'identified' }>;
+export type Outdated = Extract<Effect, { type: 'outdated' }>;
 
 export interface ConnectOptions {
   readonly isDialer: boolean;
@@ -24,6 +25,8 @@ export interface ConnectOptions {
   readonly expected?: Expected | undefined;
   /** Receives the peer's node id once its hello is accepted. */
   readonly identified?: ((node: string, effect: Identified) => void) | undefined;
+  /** Called instead if the peer's release is too old. */
+  readonly outdated?: ((effect: Outdated) => void) | undefined;
 }
 
 export interface LinksParts {
@@ -39,7 +42,7 @@ export interface LinksParts {
 export class Links {
   readonly #parts: LinksParts;
   readonly #open = new Map<LinkId, Connection>();
-  readonly #identified = new Map<LinkId, ConnectOptions['identified']>();
+  readonly #options = new Map<LinkId, ConnectOptions>();
   /** All connections, including closing ones that have been removed from `#open`. */
   readonly #connections = new Set<Connection>();
   #lastLink = 0;
@@ -60,11 +63,12 @@ export class Links {
   }
 
   /** Takes ownership of an open connection. */
-  add(connection: Connection, { isDialer, proven, expected, identified }: ConnectOptions): LinkId {
+  add(connection: Connection, options: ConnectOptions): LinkId {
+    const { isDialer, proven, expected } = options;
     const { replica, meter, logger, isTraced, now, run } = this.#parts;
     const link = ++this.#lastLink;
     this.#open.set(link, connection);
-    if (identified !== undefined) this.#identified.set(link, identified);
+    this.#options.set(link, options);
     this.#connections.add(connection);
     meter.connections++;
     logger.info({ remote: connection.remote, link }, 'connected');
@@ -81,7 +85,7 @@ export class Links {
     connection.onProgress = () => run(() => replica.receiving(link, now()));
     connection.onClose = (code, reason) => {
       this.#connections.delete(connection);
-      this.#identified.delete(link);
+      this.#options.delete(link);
       logger.info({ remote: connection.remote, link, code, reason }, 'disconnected');
       if (this.#open.delete(link)) run(() => replica.disconnect(link, now()));
     };
@@ -96,8 +100,10 @@ export class Links {
   }
 
   /** Tells the caller of `add` who the peer is. */
-  identified(effect: Identified): void {
-    this.#identified.get(effect.link)?.(effect.node, effect);
+  identified(effect: Identified | Outdated): void {
+    const options = this.#options.get(effect.link);
+    if (effect.type === 'outdated') options?.outdated?.(effect);
+    else options?.identified?.(effect.node, effect);
   }
 
   /** Closes a link without telling the replica. */

@@ -474,6 +474,7 @@ export class Node extends ReplicaView {
       case 'close':
         return this.#links.close(effect.link, effect.code, effect.reason);
       case 'identified':
+      case 'outdated':
         return this.#links.identified(effect);
       case 'members':
         return this.#events.members?.();

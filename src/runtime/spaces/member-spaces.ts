@@ -116,14 +116,13 @@ export class MemberSpaces<Handle = unknown> implements SpacesOperator {
 
   /** Waits until all members are connected, or the time is up. Throws `SpacesRefused` if one cannot have spaces. */
   async #othersMet(wait: SpacesWait): Promise<void> {
-    const othersThatAre = (...reaches: string[]): string[] =>
-      this.copies === null ? this.#others().filter((node) => reaches.includes(this.running.lanes.reachOf(node))) : [];
-    const unable = (): string[] => othersThatAre('unsupported', 'stopped');
+    const othersThatAre = (reach: 'stopped' | 'absent'): string[] =>
+      this.copies === null ? this.#others().filter((node) => this.running.lanes.reachOf(node) === reach) : [];
+    const unable = (): string[] => othersThatAre('stopped');
     await this.running.until(() => unable().length > 0 || othersThatAre('absent').length === 0, wait);
     const missing = unable();
     if (missing.length === 0) return;
-    const text =
-      'Cannot enable spaces. Some members run an older release, or have failed to start spaces. Upgrade or restart them.';
+    const text = 'Cannot enable spaces. Some members have failed to start spaces. Restart them.';
     throw new HearsayError('SpacesRefused', text, { missing });
   }
 

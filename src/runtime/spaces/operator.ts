@@ -48,7 +48,7 @@ export interface SpacesOperator {
   enable(options?: SpacesWait & { readonly copies?: CopyCount | undefined }): Promise<void>;
   /**
    * Changes how many members hold each space. Resolves once the reachable members know; `settled` waits for the data.
-   * Throws `SpacesRefused` if a member runs an older release, if one is unreachable and the number falls, if half are
+   * Throws `SpacesRefused` if a member has not connected yet, if one is unreachable and the number falls, if half are
    * unreachable, or if a concurrent change wins. After `Timeout`, by default at 5 s, the change still spreads.
    */
   setCopies(copies: CopyCount, options?: SpacesWait): Promise<void>;

@@ -27,7 +27,6 @@ import type { NameWatch } from './name-watch.ts';
 import { needsSpaces, Tunnels } from './tunnels.ts';
 import type { MemberSpacesOptions, NodeCopy, SpacesRuntime } from './contract.ts';
 
-const LANE = { byte: SPACES_BYTE, flag: 'readsSpaces' } as const;
 /** Lane messages that may arrive while the runtime is imported. A peer sends 192 KiB before it needs an answer. */
 const EARLY_BYTES_MAX = 16 * 1024 * 1024;
 /** What each held message counts towards `EARLY_BYTES_MAX`, in addition to its length. */
@@ -64,7 +63,7 @@ export class RunningSpaces {
     this.#options = options;
     this.#node = node;
     this.tunnels = new Tunnels(logger);
-    this.lanes = new Lanes(node, LANE, {
+    this.lanes = new Lanes(node, SPACES_BYTE, {
       opened: (link, peer) => {
         this.#peers.set(link, peer);
         this.#wasAnnounced ||= !this.isInformed;

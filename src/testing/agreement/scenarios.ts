@@ -366,8 +366,8 @@ export const SCENARIOS: Readonly<Record<string, (world: World) => Promise<void>>
     }
   },
 
-  /** A member with an older build has no agreement links. It prevents `init`, and as a voter it is absent. */
-  async 'older-build'(world) {
+  /** A member without agreement links prevents `init`, and as a voter it is absent. */
+  async 'unlinked-member'(world) {
     const [a, b, c] = start(world, 3);
     isolate(world, c);
     await world.sleep(300);

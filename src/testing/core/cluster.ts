@@ -311,6 +311,7 @@ export class Cluster {
         this.tell?.(`   ${node.name} has finished a removal`);
         return this.writes.emptied(node, effect.removed);
       case 'identified':
+      case 'outdated':
       case 'traced':
       case 'presence':
         return;

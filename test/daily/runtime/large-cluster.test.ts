@@ -3,7 +3,7 @@ import { expect, test, vi } from 'vitest';
 import { Identity } from '../../../src/core/cluster/identity.ts';
 import * as current from '../../../src/index.ts';
 import { eventually } from '../../support/eventually.ts';
-import { buildRelease, hasRelease } from '../../support/releases/released.ts';
+import { buildRelease, hasRelease, PREVIOUS } from '../../support/releases/released.ts';
 import { afterEachTidy, later, until } from '../../support/stores.ts';
 
 afterEachTidy();
@@ -111,23 +111,25 @@ test('spaces, stocks and agreement work over quiet links', { timeout: 600_000 },
   expect(quietCountOf(first)).toBeGreaterThan(0);
 });
 
-test.skipIf(!hasRelease('0.4.0'))('a link to a released member is never quiet', { timeout: 180_000 }, async () => {
-  const older = await buildRelease('0.4.0').load<typeof current>('hearsay');
-  const stores = await cluster([older, older]);
-  for (const store of stores)
-    await store
-      .with({ w: 'all', ...PROMPT })
-      .counter('n')
-      .add(1);
-  for (const store of stores) await store.synced(PROMPT);
-  const released = stores.slice(COUNT).map((store) => store.status().node);
-  for (const store of stores) {
-    const { links, counts } = store.status();
-    expect(store.counter('n').get()).toBe(stores.length);
-    expect(links.filter(({ node, isQuiet }) => isQuiet && released.includes(node!))).toEqual([]);
-    expect(counts['ignored: unknown type of message']).toBeUndefined();
-  }
-});
+test.skipIf(!hasRelease(PREVIOUS))(
+  'members of the previous release take part, with quiet links',
+  { timeout: 180_000 },
+  async () => {
+    const older = await buildRelease(PREVIOUS).load<typeof current>('hearsay');
+    const stores = await cluster([older, older]);
+    for (const store of stores)
+      await store
+        .with({ w: 'all', ...PROMPT })
+        .counter('n')
+        .add(1);
+    for (const store of stores) await store.synced(PROMPT);
+    for (const store of stores) {
+      expect(store.counter('n').get()).toBe(stores.length);
+      expect(store.status().counts['ignored: unknown type of message']).toBeUndefined();
+    }
+    await until(() => stores.slice(COUNT).every((store) => quietCountOf(store) > 0));
+  },
+);
 
 test('above the limit of members, a quorum that the connected ones cannot reach fails at once', async () => {
   const store = await current.open({ storage: 'memory' });

@@ -1,21 +1,18 @@
-/** Voters and callers of a released build work beside those of this one, and each reads what the other has stored. */
+/** Voters and callers of the previous release work beside those of this one, and each reads what the other has stored. */
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { loadMutant } from '../../support/mutants/agreement-mutants.ts';
 import { runs, SEED } from '../../support/effort.ts';
-import { extractRelease, hasRelease } from '../../support/releases/released.ts';
+import { extractRelease, hasRelease, PREVIOUS } from '../../support/releases/released.ts';
 import { afterEachTidy, temporaryDir } from '../../support/stores.ts';
 
 afterEachTidy();
 
-/** The first release with agreement. */
-const RELEASE = '0.1.0c';
-
-test.skipIf(!hasRelease(RELEASE))(
+test.skipIf(!hasRelease(PREVIOUS))(
   'every invariant holds if each process starts with either build',
   async () => {
     const dir = temporaryDir();
-    extractRelease(RELEASE, dir, ['crdts', 'src/agreement', 'src/coordination', 'src/protocol']);
+    extractRelease(PREVIOUS, dir, ['crdts', 'src']);
     const released = (name: string, file: string): string =>
       `import { ${name} as released } from ${JSON.stringify(join(dir, 'src', file))};\n`;
     const [member, workload] = ['testing/agreement/member', 'testing/agreement/workload'];
@@ -23,13 +20,12 @@ test.skipIf(!hasRelease(RELEASE))(
       rule: 'none',
       profile: 'mixed',
       patches: [
-        [member, 'export class Member', `${released('Agreement', 'agreement/agreement.ts')}export class Member`],
+        [member, 'export class Member', `${released('Agreement', 'core/agreement/agreement.ts')}export class Member`],
         [member, 'new Agreement(', 'new (this.#random.chance(0.5) ? released : Agreement)('],
-        [member, 'setPeerClocks(', 'setPeerClocks?.('],
         [
           workload,
           'export class Workload',
-          `${released('coordinate', 'coordination/coordination.ts')}export class Workload`,
+          `${released('coordinate', 'runtime/coordination/coordination.ts')}export class Workload`,
         ],
         [workload, 'coordinate(client,', '(this.#random.chance(0.5) ? released : coordinate)(client,'],
       ],

@@ -1,6 +1,6 @@
 /**
- * The current code reads what release 0.1.0c stored and sent for files, collections, agreement and spaces.
- * test/fixtures/40cd10a/make.mjs made these bytes with the code of that release, and shows what they contain.
+ * The current code reads what release 0.1.0c stored for files, collections, agreement and spaces, and what the previous release
+ * sends for them. test/fixtures/40cd10a/make.mjs and test/support/releases/make-feature-messages.ts made these bytes.
  */
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
@@ -21,6 +21,8 @@ import { restore, type Store } from '../../../src/index.ts';
 import { compact } from '../../../src/runtime/backup/compact.ts';
 import { formatOf } from '../../support/storage/format.ts';
 import { FIXTURES, type FilesFixture, type StoreFixture, toJson } from '../../support/releases/release.ts';
+import { plain } from '../../support/releases/make-feature-messages.ts';
+import { PREVIOUS } from '../../support/releases/released.ts';
 import { findingsInDir } from '../../support/storage/findings.ts';
 import { afterEachTidy, openStore, temporaryDir, until } from '../../support/stores.ts';
 
@@ -139,6 +141,8 @@ const PROTOCOLS = {
   'agreement to a leaf': roundTrip(leaf.decodeMemberMessage, leaf.encodeMemberMessage),
   spaces: roundTrip(decodeSpacesMessage, encodeSpacesMessage),
   'space request': roundTrip(preamble.decodeRequest, preamble.encodeRequest),
+  'space access': roundTrip(preamble.decodeAccess, preamble.encodeAccess),
+  'space members': roundTrip(preamble.decodeMembers, preamble.encodeMembers),
   'space answer': roundTrip(preamble.decodeAnswer, preamble.encodeAnswer),
   files(message) {
     const { header, bytes } = decodeFileMessage(message);
@@ -155,22 +159,15 @@ interface FeatureMessage {
   readonly message: object;
 }
 
-/** What 0.1.0c called these decoded fields. Their names are not transmitted. */
-const OLD_NAMES: Record<string, string> = { bootstrap: 'founding', bootstraps: 'foundings', isBootstrap: 'isFounding' };
+const SENT = JSON.parse(readFileSync(join(FIXTURES, `v${PREVIOUS}/feature-messages.json`), 'utf8')) as FeatureMessage[];
 
-function plain(value: unknown): unknown {
-  if (typeof value === 'bigint') return `${value}`;
-  if (value instanceof Uint8Array) return hex(value);
-  if (Array.isArray(value)) return value.map(plain);
-  if (typeof value !== 'object' || value === null) return value;
-  return Object.fromEntries(Object.entries(value).map(([name, field]) => [OLD_NAMES[name] ?? name, plain(field)]));
-}
-
-test.each(jsonOf<FeatureMessage[]>('feature-messages'))(
-  '[PROTOCOL] a message of version 0.1.0c is read, and encoded to the same bytes: $name',
+test.each(SENT)(
+  `[PROTOCOL] a message of version ${PREVIOUS} is read, and encoded to the same bytes: $name`,
   ({ protocol, bytes, message }) => {
     const [read, encoded] = PROTOCOLS[protocol](unhex(bytes));
-    expect(plain(read)).toMatchObject(message);
+    // Every request sets that flag, so decoding no longer lists it.
+    const { readsAccess: _, ...said } = message as { readsAccess?: true };
+    expect({ ...(plain(read) as object) }).toMatchObject(said);
     expect(hex(encoded)).toBe(bytes);
   },
 );

@@ -14,7 +14,7 @@ const KEPT = [85, 314, 439];
 
 describe.each([
   ['leaves that upload', true],
-  ['leaves of earlier releases', false],
+  ['leaves without a history', false],
 ])('with %s', (_, isUploading) => {
   test.each(RULE_SCRIPT_NAMES)('%s', { timeout: 60_000 }, (name) => {
     expect(() => runRuleScript(name, 1, { isUploading })).not.toThrow();

@@ -97,7 +97,11 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     seed: 1,
     replay: [31, 32, 33, 34, 35, 36, 37, 38, 39, 40],
     patches: [
-      ['core/replica/rules/compensation/compensations', 'this.#notices.add(leaf, changes, refusal, token)', 'null'],
+      [
+        'core/replica/rules/compensation/compensations',
+        'this.#notices.add(leaf.node, changes, refusal, token)',
+        'null',
+      ],
     ],
   },
   {
@@ -235,7 +239,7 @@ export const APP_MUTANTS: readonly AppMutant[] = [
       1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31,
       32, 33, 34, 35, 36, 37, 38, 39, 40,
     ],
-    patches: [['core/sync/upload/backoff', 'postponed !== this.#postponed || this.#mayAwaitMember()', 'false']],
+    patches: [['core/sync/upload/backoff', 'postponed !== this.#postponed', 'false']],
   },
   {
     law: 'Law10',

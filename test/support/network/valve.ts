@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { WebSocket, WebSocketServer } from 'ws';
 import type { Store } from '../../../src/index.ts';
-import { decodeFrame, encodeMessage } from '../../../src/core/protocol/codec.ts';
+import { decodeFrame } from '../../../src/core/protocol/codec.ts';
 import type { Message } from '../../../src/core/protocol/messages.ts';
 import { syncUrl } from '../../../src/platform/transport/sync-url.ts';
 import { later } from '../stores.ts';
@@ -19,21 +19,14 @@ export interface Valve {
   open(): void;
 }
 
-/** With `isOldLeaf`, the member takes each leaf for one of an earlier release. */
-export async function startValve(member: Store, { isOldLeaf = false } = {}): Promise<Valve> {
+export async function startValve(member: Store): Promise<Valve> {
   const server = new WebSocketServer({ host: '127.0.0.1', port: 0 });
   let isFirst: (message: Message | null) => boolean = () => false;
   let waiting: (() => void)[] | null = null;
-  const disguised = (bytes: Buffer): Uint8Array => {
-    const { message, number } = decodeFrame(bytes);
-    if (message?.type !== 'hello') return bytes;
-    const { keepsRefusals: _, ...older } = message;
-    return encodeMessage(older, number);
-  };
   server.on('connection', (near) => {
     const far = new WebSocket(syncUrl(member.address as string), near.protocol);
     const opened = once(far, 'open').catch(() => {});
-    near.on('message', (bytes: Buffer) => void opened.then(() => far.send(isOldLeaf ? disguised(bytes) : bytes)));
+    near.on('message', (bytes: Buffer) => void opened.then(() => far.send(bytes)));
     far.on('message', (bytes: Buffer) => {
       if (isFirst(decodeFrame(bytes).message)) waiting ??= [];
       if (waiting === null) near.send(bytes);

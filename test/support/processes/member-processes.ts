@@ -8,18 +8,12 @@ import { buildSync } from 'esbuild';
 import { generateKey } from '../../../src/index.ts';
 import type { Event, tasks } from './member-child.ts';
 import { type Proxy, startProxy } from '../network/proxy.ts';
-import { buildRelease } from '../releases/released.ts';
 import { later, temporaryDir } from '../stores.ts';
 
 export const THIS_BUILD = new URL('../../../dist/node/index.js', import.meta.url).href;
-/** The last release without agreement and spaces. */
-export const OLDER_RELEASE = '0.1.0b';
 export const KEY = generateKey().text();
 
 type Tasks = typeof tasks;
-
-/** Builds `OLDER_RELEASE`, and returns the URL of its library. */
-export const olderBuild = (): string => buildRelease(OLDER_RELEASE).url;
 
 /** A member that reaches the others only through proxies, one for each pair. */
 export class Member {

@@ -191,7 +191,7 @@ function someMessages(): { name: string; number: number; message: Message }[] {
   const hello = {
     type: 'hello',
     versionMin: 1,
-    versionMax: 1,
+    versionMax: 2,
     cluster: unhex(CLUSTER),
     node: bytes(16),
     name: 'kitchen – Küche',
@@ -209,11 +209,8 @@ function someMessages(): { name: string; number: number; message: Message }[] {
     ['hello of a member', hello],
     ['hello of a store that is new and alone', { ...hello, cluster: none, actor: none, isLone: true }],
     ['hello of a leaf', leaf],
-    ['hello of a member that keeps stocks, after a merge', { ...hello, keepsStocks: true, generation: 37 }],
-    [
-      'hello of a member with quiet links and offers',
-      { ...hello, restsWithMembers: true, offers: true, readsCompressedUploads: true },
-    ],
+    ['hello of a member after a merge', { ...hello, generation: 37 }],
+    ['hello of a member with quiet links and offers', { ...hello, restsWithMembers: true, offers: true }],
     ['ask that states the release', { type: 'ask', clock: null, floors: null, release: '0.6.0' }],
     ['ask for nothing', { type: 'ask', clock: null, floors: null }],
     ['ask for everything', { type: 'ask', clock: none, floors: none }],
@@ -812,7 +809,7 @@ async function main(): Promise<void> {
     version: string;
   };
   const dir = process.argv[2] ?? join(FIXTURES, `v${version}`);
-  if (existsSync(join(dir, 'messages.json'))) {
+  if (existsSync(join(dir, 'stores.json'))) {
     throw new Error(`${dir} is there: what a release has written stays as it is (is package.json still of the last?)`);
   }
   const { schedule, ...files } = makeRelease();

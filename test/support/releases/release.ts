@@ -4,6 +4,7 @@
  *
  *     messages.json        every message of the protocol: { name, number, bytes, message }
  *     conversations.json   all that one side of a link said, from its hello on, and what the other then has
+ *     feature-messages.json  the messages of files, agreement and spaces (make-feature-messages.ts)
  *     stores.json          whole stores as pairs of keys and values, and what is in them
  *     store/data.mdb       the first of them as a file of LMDB
  *     backups.json         backups of the first, a full one and an incremental one; from 0.2.0 on
@@ -13,6 +14,7 @@
  *     files.json           what users keep: keys, tokens, sessions, positions of feeds, changes of `hearsay/crdts`
  *     schedule.json        a schedule of the simulator
  *
+ * The three files of messages are kept only for the releases that run beside this one.
  * The meaning is compared by subset: a later version may say more of a record than the folder does, and nothing else.
  * What is here are the shapes, and how the meaning of bytes is written down.
  */
@@ -144,7 +146,7 @@ export const FIXTURES = fileURLToPath(new URL('../../fixtures', import.meta.url)
 /** All releases, oldest first. */
 export function releases(): Release[] {
   const folders = readdirSync(FIXTURES).filter(
-    (name) => name.startsWith('v') && existsSync(`${FIXTURES}/${name}/messages.json`),
+    (name) => name.startsWith('v') && existsSync(`${FIXTURES}/${name}/stores.json`),
   );
   return folders
     .map((name) => name.slice(1))
@@ -154,10 +156,12 @@ export function releases(): Release[] {
 
 function releaseOf(version: string): Release {
   const text = (file: string): string => readFileSync(`${FIXTURES}/v${version}/${file}`, 'utf8');
+  const listIn = <Item>(file: string): Item[] =>
+    existsSync(`${FIXTURES}/v${version}/${file}`) ? (JSON.parse(text(file)) as Item[]) : [];
   return {
     version,
-    messages: JSON.parse(text('messages.json')) as MessageFixture[],
-    conversations: JSON.parse(text('conversations.json')) as ConversationFixture[],
+    messages: listIn<MessageFixture>('messages.json'),
+    conversations: listIn<ConversationFixture>('conversations.json'),
     stores: JSON.parse(text('stores.json')) as StoreFixture[],
     files: JSON.parse(text('files.json')) as FilesFixture,
     backups: JSON.parse(version === '0.1.0' ? '[]' : text('backups.json')) as BackupFixture[],

@@ -1,8 +1,8 @@
 /**
  * The released commits, and their builds from the repository's history. test/fixtures/releases.json lists them, oldest first.
  *
- *     test.skipIf(!hasRelease('0.4.0'))('…', async () => {
- *       const older = await buildRelease('0.4.0').load<typeof Hearsay>('hearsay');
+ *     test.skipIf(!hasRelease(PREVIOUS))('…', async () => {
+ *       const older = await buildRelease(PREVIOUS).load<typeof Hearsay>('hearsay');
  *
  * A build takes seconds, so all test files share it, in node_modules/.cache. It runs on the installed packages. Its folder is named
  * after all that it is made from, so it is never stale. It gets that name by a rename, so no worker sees half a build.
@@ -19,7 +19,7 @@ import { needs } from '../tools.ts';
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
 const CACHE = join(ROOT, 'node_modules/.cache/hearsay/releases');
 
-/** These were not released. They wrote test/fixtures/v0.1.0 and v0.3.0, so their data and messages stay supported. */
+/** These were not released. They wrote test/fixtures/v0.1.0 and v0.3.0, so their data stays supported. */
 const EARLY_BUILDS = {
   '0.1.0-early': '0d47ed4f27917388e2852b4e2ab8ff0fd21c53b4',
   '0.3.0-early': '842c669063cd0cad2792aac9e84e24791d660021',
@@ -28,6 +28,9 @@ const COMMITS = { ...RELEASED, ...EARLY_BUILDS };
 
 export type Version = keyof typeof COMMITS;
 export const VERSIONS = Object.keys(COMMITS) as readonly Version[];
+
+/** The release that runs beside this one. */
+export const PREVIOUS = '0.6.0' satisfies Version;
 
 export interface Build {
   /** Holds the sources and dist/. Other tests use it too, so do not write there. */

@@ -156,7 +156,7 @@ export const engineOf = ({ core }: SimulatedNode): Replica['engine'] => (core as
 
 export interface RuledOptions {
   readonly tell?: ((line: string) => void) | undefined;
-  /** With false, leaves send their writes by pushes and rounds, like those of earlier releases. */
+  /** With false, leaves send their writes by pushes and rounds, like those without a history. */
   readonly isUploading?: boolean | undefined;
 }
 

@@ -196,6 +196,7 @@ const STATUS: Schema = object(
       discovery: orNull({ type: 'object' }),
       swarmConnections: orNull(COUNT),
       'machineAddresses?': list(TEXT),
+      'outdated?': list(object({ node: orNull(ID), name: orNull(TEXT), role: oneOf('member', 'leaf') })),
       'isPaused?': BOOLEAN,
     }),
     refused: COUNTS,

@@ -48,6 +48,7 @@ const OUTDATED_LEAF = object(
     node: orNull(ID),
     address: TEXT,
     appVersion: COUNT,
+    'minRelease?': { ...TEXT, description: 'Present if the release of hearsay is too old: the release that it needs.' },
     tokenId: orNull(TEXT),
     tokenName: orNull(TEXT),
     user: orNull(TEXT),
@@ -65,8 +66,8 @@ export const LEAF_ROUTES: readonly Route[] = [
      * each named space that it syncs with or through this node, and its lag is the sum over those that sync here.
      * Leaves without a link to the default space come last, and `token` has their rights in `space`. A leaf that is
      * only relayed is listed by its holder. `leafCount` in `GET /v1/status` is their number. `total` counts the matches
-     * on all pages. A node with `minAppVersion` lists the last 1,000 leaves that it has turned away in `outdated`,
-     * whatever the search and the page.
+     * on all pages. `outdated` has the last 1,000 leaves that the node has turned away, because their app is below
+     * `minAppVersion` or their release of hearsay is too old. The search and the page do not apply to it.
      */
     summary: 'List the leaves that are connected to this node, oldest connection first',
     needs: 'admin',
@@ -115,9 +116,10 @@ function outdatedOf(
   tokenNames: ReadonlyMap<string, string>,
 ): Pick<LeafPage, 'minAppVersion' | 'outdated'> {
   const gate = running?.versionGate;
-  if (gate === undefined || gate.minimum === 0) return {};
+  if (gate === undefined) return {};
   const outdated = gate.outdated().map((leaf) => ({ ...leaf, tokenName: tokenNames.get(leaf.tokenId ?? '') ?? null }));
-  return { minAppVersion: gate.minimum, outdated };
+  if (gate.minimum > 0) return { minAppVersion: gate.minimum, outdated };
+  return outdated.length > 0 ? { outdated } : {};
 }
 
 /** Returns undefined before the leaf's hello. */

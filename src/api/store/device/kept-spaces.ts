@@ -1,8 +1,6 @@
 /**
  * The spaces that a device keeps up to date while they are closed. A member reports their versions on one channel
  * (core/protocol/space-changes.ts), and the background loads each space whose version the device has not fetched yet.
- *
- * A member of 0.5.0 or earlier reports none. All the spaces are then loaded every five minutes.
  */
 import { decodeUtf8, encodeUtf8 } from '../../../../crdts/encoding/bytes.ts';
 import { HearsayError } from '../../../../crdts/errors/error.ts';
@@ -19,7 +17,7 @@ import type { LocalSpace } from '../space/local-space.ts';
 const KEPT_KEY = 'h\0\0N';
 
 /** The pause before the next channel, by how the last one has ended. */
-const PAUSE_MS = { ended: 1_000, failed: 30_000, unsupported: 5 * 60_000 } as const;
+const PAUSE_MS = { ended: 1_000, failed: 30_000 } as const;
 
 export class KeptSpaces {
   names: readonly string[];
@@ -80,9 +78,7 @@ export class KeptSpaces {
 
   #retry(code: string): void {
     this.#close();
-    const isUnsupported = code === 'Malformed' || code === 'Refused';
-    if (isUnsupported) this.#reported(new Map(this.names.map((name) => [name, `at ${Date.now()}`])));
-    const cause = isUnsupported ? 'unsupported' : [ASK_AGAIN, 'Lost', 'Closing'].includes(code) ? 'ended' : 'failed';
+    const cause = [ASK_AGAIN, 'Lost', 'Closing'].includes(code) ? 'ended' : 'failed';
     this.#timer = idle(setTimeout(() => this.#watch(), PAUSE_MS[cause]));
   }
 

@@ -14,7 +14,7 @@ import { registerValue } from '../../../../crdts/types/register.ts';
 import type { DeviceNamed } from '../../protocol/terms.ts';
 
 /**
- * Inside `MOVE_NOTES` (replica/data/expiry.ts), so that members of earlier releases also remove the expired ones.
+ * Inside `MOVE_NOTES` (replica/data/expiry.ts), where members remove the expired ones.
  * Attempt notes have the same prefix (attempt-notes.ts), so a reader must skip values of another form.
  */
 const NOTES: Path = `${SYSTEM}vo`;

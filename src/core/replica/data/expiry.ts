@@ -22,7 +22,7 @@ export const FILE_HEADERS: Path = `${SYSTEM}f`;
 
 /**
  * The prefix of what moves and undeletes have noted (src/runtime/moves/plan.ts, history/undelete.ts). Many other system
- * records with a time to live lie under it too, because members of earlier releases already remove expired ones here.
+ * records with a time to live lie under it too, so that one sweep removes the expired ones.
  */
 export const MOVE_NOTES: Path = `${SYSTEM}v`;
 

@@ -26,8 +26,7 @@ import { hashBytes, isHashOf } from '../../../../crdts/causality/hashed-clock.ts
 import { NO_BYTES } from '../../../../crdts/records/record.ts';
 import type { Ask, Entries, Hello, Offer } from '../../protocol/messages.ts';
 import { HearsayError } from '../../../../crdts/errors/error.ts';
-import { isInBuckets } from '../../repair/bucket-digest.ts';
-import { digestOf, entriesFor, SKETCH_CELLS_MAX, sketchFor } from '../../repair/digest.ts';
+import { digestOf, SKETCH_CELLS_MAX, sketchFor } from '../../repair/digest.ts';
 import type { Core, Now } from '../../sync/core.ts';
 import { HELLO_NUMBER } from '../../sync/flow/send-queue.ts';
 import { type Link, readClock } from '../../sync/link.ts';
@@ -53,7 +52,7 @@ const RETRYING_NODES_MAX = 10_000;
  */
 const OFFERED_CELLS = 40;
 
-/** A clock in `entries`. `buckets` is null if `bytes` is a sketch. */
+/** A clock in `entries`. `buckets` is null if `bytes` is a sketch, and otherwise empty. */
 interface Answer {
   readonly buckets: Uint8Array | null;
   readonly bytes: Uint8Array;
@@ -112,13 +111,13 @@ export class Comparing {
         : { buckets: null, bytes: sketchOf(clock, OFFERED_CELLS) };
     const entries = this.#entriesOf(link, offerOf(this.#core.engine.clock), offerOf(this.#parts.reach.watermarks()));
     this.#offers.add(link);
-    link.send({ type: 'offer', entries, ask: this.#askOf(link, BOTH, true) }, this.#core.batch());
+    link.send({ type: 'offer', entries, ask: this.#askOf(link, BOTH) }, this.#core.batch());
   }
 
   /** Starts the comparison after the peer's hello. */
   begin(link: Link, hello: Hello): void {
     const { engine, role } = this.#core;
-    // Assume that the peer's clock equals the current local clock. The answer corrects the buckets that differ.
+    // Assume that the peer's clock equals the current local clock. The answer corrects what differs.
     link.peer.replaceByMine();
     if (hello.offers && (role === 'leaf' ? this.#offers.delete(link) : hello.role === 'leaf')) {
       if (role === 'member') this.#offers.add(link);
@@ -132,18 +131,18 @@ export class Comparing {
     };
     if (wanted.clock || wanted.watermarks) link.state = 'comparing';
     else this.#compared(link);
-    link.send(this.#askOf(link, wanted, hello.readsSketches === true), this.#core.batch());
+    link.send(this.#askOf(link, wanted), this.#core.batch());
   }
 
-  #askOf(link: Link, wanted: Wanted, readsSketches: boolean): Ask {
+  #askOf(link: Link, wanted: Wanted): Ask {
     const { engine } = this.#core;
     const { release } = this.#parts;
     // A leaf makes its offer before it knows the member.
     const retries = link.info === null ? Math.max(0, ...this.#retries.values()) : this.#retries.get(link.info.node);
     return {
       type: 'ask',
-      clock: wanted.clock ? digestOf(engine.clock, readsSketches) : null,
-      floors: wanted.watermarks ? digestOf(engine.watermarks, readsSketches) : null,
+      clock: wanted.clock ? digestOf(engine.clock) : null,
+      floors: wanted.watermarks ? digestOf(engine.watermarks) : null,
       ...(retries ? { retries } : {}),
       ...(release !== undefined && { release }),
     };
@@ -156,7 +155,7 @@ export class Comparing {
     link.queue.roundTrip.skip(HELLO_NUMBER);
     const sketches = this.#sketchesIn(entries);
     this.#core.count(sketches === null ? 'link: offered clock too short' : 'link: offered clock read');
-    link.send(this.#askOf(link, sketches === null ? BOTH : NEITHER, true), this.#core.batch());
+    link.send(this.#askOf(link, sketches === null ? BOTH : NEITHER), this.#core.batch());
     this.asked(link, ask);
     if (sketches !== null) this.#apply(link, entries, sketches);
   }
@@ -215,12 +214,9 @@ export class Comparing {
   }
 
   #apply(link: Link, entries: Entries, { clock, watermarks }: Sketches): void {
-    const { clockBuckets } = entries;
     if (clock !== undefined) link.peer.differBy(clock);
-    else if (clockBuckets !== null)
-      link.peer.replace(link.clockLimits?.readWhole(link, entries.clock) ?? decodeClock(entries.clock), (actor) =>
-        isInBuckets(actor, clockBuckets),
-      );
+    else if (entries.clockBuckets !== null)
+      link.peer.replace(link.clockLimits?.readWhole(link, entries.clock) ?? decodeClock(entries.clock));
     link.clockLimits?.checkAhead(link);
     link.clockLimits?.checkGaps(link, this.#core.links.values());
     // Raising GC watermarks early costs at most a full round. A leaf's must wait until its own actors are known.
@@ -270,7 +266,5 @@ const unrequested = (): HearsayError => new HearsayError('EntriesUnexpected', 'T
 /** Returns the reply to a digest. */
 function answerTo(digest: Uint8Array, clock: Clock, retries: number): Answer {
   const sketch = sketchFor(clock, digest, retries);
-  if (sketch !== null) return { buckets: null, bytes: sketch };
-  const { buckets, entries } = entriesFor(clock, digest);
-  return { buckets, bytes: encodeClock(entries) };
+  return sketch === null ? { buckets: NO_BYTES, bytes: encodeClock(clock) } : { buckets: null, bytes: sketch };
 }

@@ -3,8 +3,7 @@
  *
  * A member sends one per heartbeat interval to each member that it watches. Nobody waits for an idle leaf, and in a large
  * cluster most members do not watch each other (quiet-links.ts). On those links, a side that waits for nothing *rests*: its
- * heartbeat says that the next one may take up to `restMs`. The peer adds that time to its limit of silence. A side rests only
- * if the peer's hello says that it understands this.
+ * heartbeat says that the next one may take up to `restMs`. The peer adds that time to its limit of silence.
  *
  * A side that does wait sends ordinary heartbeats, and a resting peer answers each at once. A dead link is therefore
  * noticed within `silenceMs` of the first such heartbeat, whatever the peer has announced before.

@@ -27,7 +27,7 @@ import { PATHS_END } from '../../../../crdts/engine/engine.ts';
 import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { endOfPrefix, SYSTEM } from '../../../../crdts/encoding/path.ts';
 import type { ClusterClaim } from '../../cluster/identity.ts';
-import { type Hello, VERSION_MAX, VERSION_MIN } from '../../protocol/messages.ts';
+import { type Hello, OUTDATED_REASONS, VERSION_MAX, VERSION_MIN } from '../../protocol/messages.ts';
 import type { Core, Now } from '../../sync/core.ts';
 import type { Link, PeerInfo } from '../../sync/link.ts';
 import type { Comparing } from './comparing.ts';
@@ -146,26 +146,12 @@ export class HelloExchange {
       ...comparing.hashes(),
       isLone: introduction.isLone,
       ...(introduction.generation > 0 && { generation: introduction.generation }),
-      readsGone: true,
-      readsSketches: true,
-      readsPartial: true,
-      readsCompressed: true,
-      rests: true,
-      keepsStocks: true,
-      ...(role === 'member' && {
-        agrees: true,
-        agreesInSpaces: true,
-        readsSpaces: true,
-        relays: true,
-        readsHorizon: true,
-        readsCompressedUploads: true,
-      }),
       ...(this.#restsWithMembers && { restsWithMembers: true }),
       ...((role === 'member' || isOffering) && { offers: true }),
       ...(this.#parts.offersUploads(link) && { readsUploads: true }),
       ...(this.#parts.returns() && { returns: true }),
       ...(this.#parts.appliesRules(link) && { judges: true }),
-      ...(role === 'leaf' && { keepsRefusals: true, keepsLost: true }),
+      ...(role === 'leaf' && { keepsLost: true }),
       ...(identity.hasSpaces && { hasSpaces: true }),
       ...(identity.hasRestoredSpaces && { hasRestoredSpaces: true }),
       ...(introduction.isLone && this.#hasKeys() && { hasKeys: true }),
@@ -191,6 +177,7 @@ export class HelloExchange {
     if (link.state !== 'hello') throw new HearsayError('HelloRepeated', 'The peer sent a second hello.');
     const expected = this.#expected.get(link);
     if (expected !== undefined && this.#isUnrelated(hello, expected)) return this.hangUp(link, ...UNRELATED);
+    if (hello.isOutdated) return this.#turnAway(link, hello);
     const refusal = this.#incompatibilityOf(hello) ?? this.#settleCluster(link, hello, now);
     if (refusal === 'wait') return;
     if (refusal !== null) return this.hangUp(link, ...refusal);
@@ -207,18 +194,10 @@ export class HelloExchange {
       role: hello.role,
       nonce,
       interests: hello.interests === null ? null : decodeInterests(hello.interests),
-      readsGone: hello.readsGone === true,
-      readsSketches: hello.readsSketches === true,
-      readsPartial: hello.readsPartial === true,
-      readsCompressed: hello.readsCompressed === true,
       readsUploads: hello.readsUploads === true,
       appliesRules: hello.judges === true,
-      keepsRefusals: hello.keepsRefusals === true,
-      keepsStocks: hello.keepsStocks === true,
       returns: hello.returns === true,
       keepsLost: hello.keepsLost === true,
-      readsHorizon: hello.readsHorizon === true,
-      readsCompressedUploads: hello.readsCompressedUploads === true,
     };
     const refused = this.#parts.leaves?.admit(link) ?? null;
     if (refused !== null) return this.hangUp(link, ...refused);
@@ -226,23 +205,11 @@ export class HelloExchange {
     link.recordPeerTime(hello.wallMs, now);
     // Report this even for a duplicate link. Otherwise the dialler never learns which node has the address, and keeps
     // dialling.
-    const { role, agrees, agreesInSpaces, readsSpaces, hasSpaces, hasRestoredSpaces, relays } = hello;
-    this.#parts.effect({
-      type: 'identified',
-      link: link.id,
-      node,
-      role,
-      agrees,
-      agreesInSpaces,
-      readsSpaces,
-      hasSpaces,
-      hasRestoredSpaces,
-      relays,
-    });
+    const { role, hasSpaces, hasRestoredSpaces } = hello;
+    this.#parts.effect({ type: 'identified', link: link.id, node, role, hasSpaces, hasRestoredSpaces });
     if (!this.#isKept(link, link.info, now))
       return this.hangUp(link, 'Duplicate', 'The two nodes already have a link.');
-    if (hello.role === this.#core.role ? hello.restsWithMembers && this.#restsWithMembers : hello.rests)
-      link.heartbeat.allowRest();
+    if (role !== this.#core.role || (hello.restsWithMembers && this.#restsWithMembers)) link.heartbeat.allowRest();
     this.#parts.linkAccepted(link, hello);
   }
 
@@ -251,6 +218,12 @@ export class HelloExchange {
   #isUnrelated({ cluster, node, hasKeys }: Hello, { nodes, join }: Expected): boolean {
     if (nodes.length === 0 || hex(cluster) === this.#core.identity.cluster || nodes.includes(hex(node))) return false;
     return join === undefined || hasKeys === true;
+  }
+
+  /** Peers of every release take this code for an outage: they keep their data, and dial again later. */
+  #turnAway(link: Link, { node, name, role }: Hello): void {
+    this.#parts.effect({ type: 'outdated', link: link.id, node: link.proven?.node ?? hex(node), name, role });
+    this.hangUp(link, 'VersionMismatch', OUTDATED_REASONS[role]);
   }
 
   #incompatibilityOf(hello: Hello): Refusal | null {

@@ -209,13 +209,9 @@ export class Parking implements ParkingHooks {
   beforeMessage(link: Link, message: Message, nowMs: number): void {
     if (link.rights === null) return;
     // A leaf that waits for a session token's dots may need some that arrive here later, so its link must stay awake.
-    // It says so with an empty `told`, which it repeats (`askForClock` in heartbeats.ts). An older build, known by the
-    // lack of `mayRest`, sends only a `fetch` and does not repeat it. Its link therefore stays awake for good.
-    const isWaiting = link.heartbeat.mayRest
-      ? message.type === 'told' && message.told.length === 0
-      : message.type === 'fetch';
-    const awakeMs = link.heartbeat.mayRest ? AWAKE_HEARTBEATS * this.#heartbeatMs : Number.POSITIVE_INFINITY;
-    if (isWaiting) this.#awakeUntilMs.set(link, nowMs + awakeMs);
+    // It says so with an empty `told`, which it repeats (`askForClock` in heartbeats.ts).
+    const isWaiting = message.type === 'told' && message.told.length === 0;
+    if (isWaiting) this.#awakeUntilMs.set(link, nowMs + AWAKE_HEARTBEATS * this.#heartbeatMs);
     const parked = this.#parked.get(link);
     if (parked === undefined) return;
     if (isWaiting || this.#needsClock(link, message)) this.wake(link);

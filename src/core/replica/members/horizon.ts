@@ -15,8 +15,7 @@
  * ⚑ horizon-clock: a time is never later than its member's wall clock was. The times of a peer whose wall clock is ahead are moved
  * back by that much, and a row from the future is ignored. So one wrong wall clock can delay the horizon, but not advance it.
  *
- * Members of earlier releases send no rows. They are *sighted* (known to have run at some time), but never heard. See
- * docs/internals/decisions/0041-horizon.md.
+ * A member is *sighted* if it is known to have run at some time. See docs/internals/decisions/0041-horizon.md.
  */
 import type { Clock } from '../../../../crdts/causality/clock.ts';
 import type { Dot } from '../../../../crdts/causality/dot.ts';
@@ -211,7 +210,7 @@ export class Horizon {
 
   #send(links: readonly Link[], seenAs: SeenAs, nodes: Iterable<string> = this.#rows.keys()): void {
     const { identity } = this.#core;
-    const readers = links.filter(({ isReady, info }) => isReady && info?.readsHorizon === true);
+    const readers = links.filter(({ isReady }) => isReady);
     if (readers.length === 0 || this.#core.isSilent()) return;
     const own: Row = { heardMs: this.#wallMs, ackMs: this.heardMs, seenMs: this.#wallMs, seenAs };
     const others = Array.from(nodes, (node) => [node, this.#rowOf(node)] as const);

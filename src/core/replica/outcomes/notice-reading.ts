@@ -23,8 +23,8 @@ import {
   type StoredNotice,
 } from '../../cluster/notices.ts';
 
-/** A leaf of an earlier release gets one notice for each record of a refused batch, but at most this many. */
-export const BATCH_NOTICES_MAX = 20;
+/** Earlier releases stored one notice for each record of a refused batch, but at most this many. */
+const BATCH_NOTICES_MAX = 20;
 
 /**
  * Stands for a notice that cannot be decoded. It needs a `user`, even an empty one. A member takes a part without a

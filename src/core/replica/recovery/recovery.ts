@@ -6,7 +6,7 @@
  * ⚑ window-token: a return passes every check of the leaf's token, like any other round.
  * ⚑ window-link: a link is admitted when it opens, and is closed when that changes. A return on any other link is an error.
  *
- * A leaf of an earlier release cannot leave out its pending writes, and neither can one whose confirmed state is inexact. Such
+ * A leaf whose confirmed state is inexact cannot leave out its pending writes. Its hello then lacks `returns`. Such
  * a leaf *forwards* instead: until it completes a round, what it has from other writers is joined without rules, and so are its
  * removals. Its own writes are validated. If one would be refused while the member lacks what the leaf forwards, the leaf is asked
  * to reconnect and send records instead of batches. The member then validates them last.

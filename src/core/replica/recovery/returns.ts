@@ -110,7 +110,7 @@ export class Returns implements Returning {
     return [...this.#core.memberLinks].filter(({ isReady }) => isReady);
   }
 
-  /** Whether the leaf can tell its confirmed state. Otherwise members treat it like a leaf of an earlier release. */
+  /** Whether the leaf can tell its confirmed state. Otherwise it forwards (recovery.ts). */
   get isAble(): boolean {
     return this.#parts.history.confirmed.isExact;
   }

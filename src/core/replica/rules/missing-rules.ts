@@ -15,7 +15,7 @@ export interface ClusterRules {
   heardOfRules(): void;
 }
 
-/** Leaves and clients of all releases turn to another member after this code, and try again later. */
+/** Leaves and clients turn to another member after this code, and try again later. */
 export const MISSING_RULES = [
   'NotReady',
   'This member lacks the write rules of its cluster. Use another member, or restart it with --rules or --backend.',

@@ -33,9 +33,7 @@ import { nodeOf, type Shares } from './shares.ts';
 /** The interval at which `advance` is due while there are claims. */
 const POLL_MS = 100;
 
-/**
- * The pseudo shareholder that members claim in order to take turns. Earlier releases answer that claim like any other.
- */
+/** The pseudo shareholder that members claim in order to take turns. */
 export const TURN = '0';
 
 interface Claim {
@@ -149,14 +147,12 @@ export class Reclaims {
 
   #advance(shareholder: string, claim: Claim, nowMs: number): void {
     const shares = this.#shares;
-    const { engine, holders, memberLinks, space } = shares.core;
+    const { engine, holders, space } = shares.core;
     const { asked, request } = claim;
-    // A member of a release without stocks does not understand the message. It cannot reclaim either, so it is skipped.
-    const earlier = [...memberLinks].filter((link) => link.isReady && !link.info?.keepsStocks).map(nodeOf);
     const isAway = (node: string): boolean => !shares.isLinked(node) && space?.isTrusted(node) !== true;
     const missing = [...holders.listed()]
       .filter((node) => node !== shares.self && node !== shareholder && !(shareholder === TURN && isAway(node)))
-      .filter((node) => asked.get(node) !== true && !earlier.includes(node));
+      .filter((node) => asked.get(node) !== true);
     if (missing.length > 0) space?.demand();
     for (const node of missing) {
       const link = shares.linkTo(node);

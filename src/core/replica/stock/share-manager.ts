@@ -291,8 +291,7 @@ export class ShareManager {
     const gifts = returned.map((map) => this.handOver(map));
     for (const edits of gifts) shares.write(edits, 'given');
     const hasGiven = gifts.some((edits) => edits.length > 0);
-    // If no member could take the shares, the eviction waits only while a member that supports stocks is linked. Such a
-    // member will soon take them, but a member of an earlier release never does.
+    // If no member could take the shares, the eviction waits only while a member is linked, which will soon take them.
     return hasGiven || shares.memberLinks.length > 0;
   }
 
@@ -408,7 +407,7 @@ export class ShareManager {
   closed(link: Link): void {
     if (link.info?.role !== 'member') return;
     this.#router.unlinked(this.#parts.now().monoMs);
-    const isReviewed = link.isAsked && link.info.keepsStocks && this.reviews.isIdle;
+    const isReviewed = link.isAsked && this.reviews.isIdle;
     if (isReviewed) this.#changeCountAtClose.set(nodeOf(link), this.#changeCount);
     else this.#changeCountAtClose.delete(nodeOf(link));
   }

@@ -180,7 +180,7 @@ export class Shares {
   }
 }
 
-const isUsable = (link: Link): boolean => link.isReady && link.info?.keepsStocks === true;
+const isUsable = (link: Link): boolean => link.isReady;
 
 export const nodeOf = (link: Link): string => link.info?.node ?? '';
 

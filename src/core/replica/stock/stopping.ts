@@ -9,9 +9,8 @@
  * 2. B and C each see that all members except A keep running, and answer with `staying`.
  * 3. When A has both answers, it reviews all stocks, and gives 5 to B and 5 to C.
  *
- * Both sides check that all others stay. The answering side must do so because a member of an earlier release does not
- * check when it closes, and gives its shares to any member that answers. If two members close together, at least one of
- * them has begun to close before it gets the other's `stopping`, and does not answer. So at most one hands over.
+ * Both sides check that all others stay. If two members close together, at least one of them has begun to close
+ * before it gets the other's `stopping`, and does not answer. So at most one hands over.
  *
  * This file has both sides of the exchange. balancer.ts makes the gifts, and src/api/store/features/hand-over.ts waits
  * for them. A leaf gets `stopping` too, but only remembers it (share-manager.ts).
@@ -60,9 +59,7 @@ export class Stopping {
     return this.#hasAllAnswers && this.#isFirst;
   }
 
-  /**
-   * Begins the hand-over by sending `stopping` to all peers that support stocks. An idle space first opens its links.
-   */
+  /** Begins the hand-over by sending `stopping` to all peers. An idle space first opens its links. */
   begin(nowMs: number): void {
     const shares = this.#shares;
     shares.isStopping = true;
@@ -74,7 +71,7 @@ export class Stopping {
   /** Call when a link has become ready. Its peer must know if this member is closing. */
   ready(link: Link): void {
     const shares = this.#shares;
-    if (!shares.isStopping || link.info?.keepsStocks !== true) return;
+    if (!shares.isStopping) return;
     shares.send(link, { type: 'stopping' });
   }
 

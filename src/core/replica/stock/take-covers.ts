@@ -1,6 +1,6 @@
 /**
- * Keeps a member from refusing a valid take when a leaf sends its current records instead of its batches. Leaves of
- * earlier releases do that, and so does a leaf that has lost the history of its batches. The member holds such records,
+ * Keeps a member from refusing a valid take when a leaf sends its current records instead of its batches. A leaf
+ * does that if it has no history of its batches. The member holds such records,
  * groups them into batches by their timestamps, and releases those for validation (../rules/receiving/held-records.ts).
  *
  * The *cover* of a take is the records that make it valid, such as the addition that gave the leaf its share. A line of

@@ -5,8 +5,7 @@
  * the same step (replica/members/base-maker.ts), so no record ever carries it.
  *
  * ⚑ marker: a clock that contains a marker contains its base. A push cannot deliver the marker. Only a completed round
- * with a member can, and that delivers the member's whole clock. This holds on every node, also on one that runs an
- * older build.
+ * with a member can, and that delivers the member's whole clock.
  *
  * The clock can therefore be written as a marker plus the few dots beyond its base:
  *
@@ -15,7 +14,7 @@
  * - A session token lists the marker and those dots. Any node checks it with `contains`.
  * - A cursor lists an *alias* of the marker and those dots. To resume, a node needs the dots that it has beyond the
  *   base. If it does not know the base, it uses an earlier one of the same actor, or none. The watch then repeats
- *   changes, and misses none. An older build ignores the alias, with the same result.
+ *   changes, and misses none.
  *
  * No base is stored or sent whole. Each replica keeps a log of the bases that it knows and of what its clock gained
  * between them. A member passes bases on with the round that delivers their markers, as differences from its own clock.

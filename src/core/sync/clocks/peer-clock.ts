@@ -115,13 +115,10 @@ export class PeerClock implements DotSet {
     this.#noteAhead(entries);
   }
 
-  /** Sets the peer's clock to `entries` for the actors that `isIncluded` selects. */
-  replace(entries: Clock, isIncluded: (actor: Actor) => boolean): void {
-    this.#cover = this.#steadyCover = null;
-    for (const clock of [this.behind, this.ahead]) {
-      for (const actor of [...clock.actors()]) if (isIncluded(actor)) clock.remove(actor, 1, Number.MAX_SAFE_INTEGER);
-    }
-    for (const actor of this.#mine.actors()) if (isIncluded(actor)) this.#noteBehind(actor, entries);
+  /** Sets the peer's clock to `entries`. */
+  replace(entries: Clock): void {
+    this.replaceByMine();
+    for (const actor of this.#mine.actors()) this.#noteBehind(actor, entries);
     this.#noteAhead(entries);
   }
 

@@ -139,7 +139,7 @@ export class Outbox {
    * is a tombstone in the row, a dropped tombstone below a GC watermark, or an event in the causal context.
    */
   needed(row: StoredRecord): StoredRecord {
-    if (!(row instanceof SplitRecord) || this.#link.info?.readsPartial !== true) return row;
+    if (!(row instanceof SplitRecord)) return row;
     const { engine } = this.#core;
     const { behind } = this.#link.peer;
     const { tombstones, mayHideReset, liveCount } = row.head;
@@ -219,8 +219,7 @@ export class Outbox {
     const starts: number[] = [];
     writeRecords(writer.reset(), sent, starts);
     const bytes = writer.view();
-    const mayCompress = reason === 'walk' && this.#link.info?.readsCompressed;
-    const compressed = mayCompress ? core.compress({ records: sent, bytes, starts }, this.#link) : undefined;
+    const compressed = reason === 'walk' ? core.compress({ records: sent, bytes, starts }, this.#link) : undefined;
     const told = this.#link.takeUnadvertised(nowMs);
     this.sendDots(
       { type: 'records', told, records: bytes, compressed },

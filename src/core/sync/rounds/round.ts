@@ -67,7 +67,7 @@ const DELIVERED_DOTS = 64;
 /** Dots examined per step when listing live dots. */
 const ALIVE_DOTS = 8192;
 /**
- * Approximate intervals of live dots per message. A peer without `readsGone` gets one message per step instead, because
+ * Approximate intervals of live dots per message. A leaf sends one message per step instead, because
  * each interval then takes at least two bytes.
  */
 const ALIVE_INTERVALS = 65_536;
@@ -190,7 +190,7 @@ export class Round {
     this.#othersLeft = dotCountOf(this.#others);
     // This also works on a leaf: its whole clock is valid for its prefixes, and the peer ignores other paths.
     this.#unlisted = isSlow ? core.engine.clock.minus(link.peer.behind) : null;
-    const isRelative = isSlow && core.role === 'member' && link.info?.readsSketches === true;
+    const isRelative = isSlow && core.role === 'member';
     this.#whole = isRelative ? { clock: core.engine.clock.clone(), hash: hashBytes(core.engine.clock) } : null;
     this.#paths = this.#inPathOrder((paths) => paths.isShorter(walked));
     const unlisted = this.#unlisted;
@@ -470,7 +470,7 @@ export class Round {
   }
 
   get #sendsGone(): boolean {
-    return this.#core.role === 'member' && this.#link.info?.readsGone === true;
+    return this.#core.role === 'member';
   }
 
   #sendAlive(scope: Clock, held: Clock): void {

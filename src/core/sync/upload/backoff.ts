@@ -14,7 +14,6 @@
 import type { Dot } from '../../../../crdts/causality/dot.ts';
 import type { Core } from '../core.ts';
 import type { Link } from '../link.ts';
-import type { OwnRuns } from './own-runs.ts';
 import { type Wait, waitFor } from './wait.ts';
 
 /** How long to retry a batch that the member refuses without explanation, before falling back to anti-entropy. */
@@ -28,7 +27,6 @@ export class Backoff {
   untilMs = 0;
   readonly #core: Core;
   readonly #link: Link;
-  readonly #runs: OwnRuns;
   /** Since when the member has refused the same batch, for any reason. It sets the length of the pause. */
   #stall: Wait | null = null;
   /** Since when the member has refused that batch without explanation. It decides when to give up. */
@@ -36,10 +34,9 @@ export class Backoff {
   /** The link's `postponed` at the previous refusal. If the link now has another object, a new one has arrived. */
   #postponed: Link['postponed'] = null;
 
-  constructor(core: Core, link: Link, runs: OwnRuns) {
+  constructor(core: Core, link: Link) {
     this.#core = core;
     this.#link = link;
-    this.#runs = runs;
   }
 
   /** Starts the pause after a refusal. `first` is the first of the leaf's events that the member lacks. */
@@ -48,7 +45,7 @@ export class Backoff {
     // A member with too many undelivered notices for this leaf postpones further batches that it would revert. On a
     // slow link the notices may take long to arrive, so that time does not count as being stuck.
     if (refusalDots !== null && !this.#core.engine.clock.contains(refusalDots)) this.#stall = this.#unexplained = null;
-    if (postponed !== this.#postponed || this.#mayAwaitMember()) this.#unexplained = null;
+    if (postponed !== this.#postponed) this.#unexplained = null;
     this.#postponed = postponed;
     this.#unexplained = waitFor(first, this.#unexplained, nowMs);
     this.#stall = waitFor(first, this.#stall, nowMs);
@@ -59,19 +56,5 @@ export class Backoff {
   /** Starts the shortest pause, and returns the time at which it ends. */
   pauseBriefly(nowMs: number): number {
     return (this.untilMs = nowMs + RETRY_MS_MIN);
-  }
-
-  /**
-   * Guesses whether the member is waiting for another member, because a member of 0.2.0 does not send `postponed`. A
-   * member with rules waits while it lacks events of other writers that this leaf has, and that another member may
-   * have.
-   */
-  #mayAwaitMember(): boolean {
-    const { holders, memberLinks } = this.#core;
-    const { peer, info } = this.#link;
-    const missing = peer.behind.minus(this.#runs.allFrom(null));
-    const lacking = [...memberLinks].filter((link) => link.isReady && link.peer.behind.contains(missing));
-    const mayHave = (member: string): boolean => !lacking.some((link) => link.info?.node === member);
-    return info?.appliesRules === true && !missing.isEmpty && [...holders.listed()].some(mayHave);
   }
 }

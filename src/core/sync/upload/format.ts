@@ -20,7 +20,7 @@
  *     records    the path, the payload      0xff 1, the difference
  *
  * There is one exception. If a record's first dot is *omitted* (listed without its payload), there is no difference to
- * send. Members up to 0.4.0 expect one after every shortened path, so such a record keeps its full path.
+ * send. Such a record keeps its full path.
  */
 import { fromByteString, Reader, refuseUnless, Writer } from '../../../../crdts/encoding/bytes.ts';
 import { type Actor, NUMBERS_END } from '../../../../crdts/causality/dot.ts';

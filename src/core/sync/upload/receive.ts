@@ -102,10 +102,10 @@ export function receiveUpload(parts: UploadParts, message: Upload): boolean {
 
 /**
  * Tells a leaf that the batch with these events is postponed, and which members this one is waiting for. Both may be
- * empty. A leaf of a release that cannot read the message gets none. Always returns false, for the caller to pass on.
+ * empty. Always returns false, for the caller to pass on.
  */
 export function sendPostponed(core: Core, link: Link, events: Clock, members: readonly string[] = []): false {
   const fields = { dots: encodeClock(events), members: writeIds(members, LINKED_MAX) };
-  if (link.info?.keepsRefusals) link.send({ type: 'postponed', ...fields }, core.batch());
+  link.send({ type: 'postponed', ...fields }, core.batch());
   return false;
 }

@@ -127,7 +127,7 @@ export class Upload {
     this.#outbox = outbox;
     this.#uploads = uploads;
     this.#onSent = onSent;
-    this.#backoff = new Backoff(core, link, uploads.history.runs);
+    this.#backoff = new Backoff(core, link);
     this.#turn = new Turn(core, link, uploads);
   }
 
@@ -305,8 +305,7 @@ export class Upload {
       this.dueMs = this.#backoff.pauseBriefly(nowMs);
     else if (isValidated && mayBeSent && !gap.isAsked) {
       const { actor } = position;
-      // An actor's event 1 writes the leaf's node record. A member of an earlier release closes the link if a batch
-      // starts at event 1 and lacks that record, so the question starts at event 2 at the earliest.
+      // An actor's event 1 writes the leaf's node record, which no rule validates. So the question starts at event 2.
       const from = Math.max(2, position.n);
       const to = Math.max(from, history.runs.allFrom(position).max(actor));
       const writer = new BatchWriter(0);
@@ -370,8 +369,7 @@ export class Upload {
    * message's size whether it resembles what this user has written (src/core/protocol/compression.ts).
    */
   #mayCompress(batches: readonly Batch[]): boolean {
-    const { info, queue } = this.#link;
-    if (info?.readsCompressedUploads !== true || !queue.roundTrip.isDistant) return false;
+    if (!this.#link.queue.roundTrip.isDistant) return false;
     const isOwn = ({ actor, kind }: Entry): boolean => kind !== 'live' || this.#core.identity.isOwn(actor);
     return batches.every(({ records }) => records.every(({ entries }) => entries.every(isOwn)));
   }

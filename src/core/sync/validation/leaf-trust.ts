@@ -44,7 +44,7 @@ const LEAF_RECORD_DOTS_MAX = 20_000;
 const LEAF_COUNTER_DOTS_MAX = 400_000;
 /** Tombstones per record up to which a leaf may add more. The record must still fit one message. */
 const LEAF_TOMBSTONES_MAX = 400_000;
-/** Total payload of a record. A reader holds all of it in memory, and version 0.1.0 sends it as one message. */
+/** Total payload of a record. A reader holds all of it in memory. */
 const LEAF_RECORD_BYTES_MAX = MESSAGE_BYTES_MAX / 2;
 /** Total payload of a counter. A reset tombstone takes 11 bytes or more per chain, and each chain gets a stored key. */
 const LEAF_COUNTER_BYTES_MAX = 8 * 2 ** 20;

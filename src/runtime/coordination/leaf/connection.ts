@@ -8,7 +8,6 @@ import {
   classOf,
   decodeMemberMessage,
   encodeLeafMessage,
-  isLeafLane,
   LEAF_WINDOW_BYTES,
   OPEN_MAX,
 } from '../../../core/protocol/agreement-leaf.ts';
@@ -134,16 +133,10 @@ export class AgreementConnection {
   }
 
   #opened(connection: Connection): void {
-    connection.onClose = (code, reason) => {
-      // An older member cannot decode `enter`.
-      const isOld = this.#isEntering && code === 'Malformed';
-      this.#fail(isOld ? 'VersionMismatch' : code, `The member closed the connection (${code}: ${reason})`);
-    };
+    connection.onClose = (code, reason) => this.#fail(code, `The member closed the connection (${code}: ${reason})`);
     connection.onProgress = () => this.#markReceived();
     connection.onMessage = (bytes) => {
       this.#markReceived();
-      // An older member takes this for a sync link, and sends its hello.
-      if (!isLeafLane(bytes)) return this.#fail('VersionMismatch', 'The member does not support agreement.');
       let message: MemberMessage;
       try {
         message = decodeMemberMessage(bytes);

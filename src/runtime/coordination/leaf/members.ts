@@ -190,19 +190,9 @@ export class Members {
     const route = this.#choose();
     if (route === undefined) return Infinity;
     const failure = this.#failures.get(route.node);
-    const isOld = hasCode(failure?.error, ['VersionMismatch']);
-    const pauseMs = isOld ? PAUSE_MS_MAX : backoffMs(this.#failureCount, PAUSE_MS_MIN, PAUSE_MS_MAX);
+    const pauseMs = backoffMs(this.#failureCount, PAUSE_MS_MIN, PAUSE_MS_MAX);
     const leftMs = failure === undefined ? 0 : failure.ms + pauseMs - this.timers.now();
     if (leftMs <= 0) this.#open(route);
-    else if (isOld && space !== undefined) {
-      throw new HearsayError(
-        'AgreementRefused',
-        'The member does not support agreement in spaces. Upgrade every member.',
-      );
-    } else if (isOld) {
-      const text = 'The member does not support agreement. Upgrade every member, then run `hearsay agreement init`.';
-      throw new HearsayError('AgreementOff', text);
-    }
     return leftMs <= 0 ? Infinity : leftMs;
   }
 

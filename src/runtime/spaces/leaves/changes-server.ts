@@ -122,11 +122,7 @@ class Watcher {
     tunnel.onMessage = (bytes) => {
       for (const [name, version] of decodeVersions(names, bytes)) this.note(name, version);
     };
-    // A holder of 0.5.0 or earlier refuses the tunnel.
-    tunnel.onClose = (code) =>
-      queueMicrotask(() =>
-        this.#channel.close(code === 'Refused' ? code : ASK_AGAIN, 'A holder has stopped reporting.'),
-      );
+    tunnel.onClose = () => queueMicrotask(() => this.#channel.close(ASK_AGAIN, 'A holder has stopped reporting.'));
     tunnel.send(encodeNames(names));
     return true;
   }

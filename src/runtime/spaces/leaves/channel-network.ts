@@ -3,9 +3,6 @@
  *
  * One channel is enough. The member at its end holds the space or relays to a holder, and that holder asks the others
  * for a quorum. The space prefers a link to a holder, and tries the links in turn after a failure.
- *
- * An earlier release has neither channels nor those quorums. The space dials such a member with a connection of its own.
- * If it reaches such a holder, it connects through the other links too.
  */
 import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { idle, type Timer } from '../../../platform/system/timers.ts';
@@ -25,19 +22,18 @@ export interface SharedParts {
   readonly running: Set<ChannelNetwork>;
 }
 
-/** A connection of the space, or an attempt to make one. */
+/** The connection of the space, or an attempt to make it. */
 interface Route {
+  readonly link: DialledLink;
   readonly dial: Dial;
   /** The attempt's time limit. */
   readonly timer: Timer;
-  /** Set if the holder's hello lacks the flag `relays`. */
-  isOldHolder?: boolean;
 }
 
 export class ChannelNetwork implements Network {
   readonly #options: NetworkOptions;
   readonly #shared: SharedParts;
-  readonly #routes = new Map<DialledLink, Route>();
+  #route: Route | undefined;
   /** When the space last lost a route through each link. */
   readonly #endedMs = new WeakMap<DialledLink, number>();
   #redial = NEVER_DIALLED;
@@ -61,60 +57,54 @@ export class ChannelNetwork implements Network {
   }
 
   #connect(): void {
-    if (!this.#shared.running.has(this) || this.#pause !== undefined) return;
-    if ([...this.#routes.values()].some(({ isOldHolder }) => isOldHolder !== true)) return;
+    if (!this.#shared.running.has(this) || this.#pause !== undefined || this.#route !== undefined) return;
     const link = this.#choose();
     if (link === undefined) return;
     const { node, wrapDial = (dial) => dial } = this.#options;
-    const dial = wrapDial(link.relays ? channelDial(link, () => node.id) : this.dialAs(node));
+    const dial = wrapDial(channelDial(link, () => node.id));
     const route: Route = {
+      link,
       dial: dial(
         link.url,
-        (connection) => this.#opened(link, route, connection),
-        (error) => this.#ended(link, (error as HearsayError).code),
+        (connection) => this.#opened(route, connection),
+        (error) => this.#ended(route, (error as HearsayError).code),
       ),
-      timer: idle(setTimeout(() => this.#ended(link, 'Silence'), LATE_DIAL_MS)),
+      timer: idle(setTimeout(() => this.#ended(route, 'Silence'), LATE_DIAL_MS)),
     };
-    this.#routes.set(link, route);
+    this.#route = route;
   }
 
   /** The random order spreads the spaces over their holders. */
   #choose(): DialledLink | undefined {
     const holders = new Set(this.#options.node.members().map(({ node }) => node));
-    const ranked = [...this.#shared.mesh.dialled]
-      .filter((link) => !this.#routes.has(link))
-      .map((link) => ({
-        link,
-        endedMs: this.#endedMs.get(link) ?? 0,
-        rank: 2 * Number(!link.relays) + Number(!holders.has(link.node)) + Math.random(),
-      }));
+    const ranked = [...this.#shared.mesh.dialled].map((link) => ({
+      link,
+      endedMs: this.#endedMs.get(link) ?? 0,
+      rank: Number(!holders.has(link.node)) + Math.random(),
+    }));
     return ranked.sort((one, other) => one.endedMs - other.endedMs || one.rank - other.rank)[0]?.link;
   }
 
-  #opened(link: DialledLink, route: Route, connection: Connection): void {
+  #opened(route: Route, connection: Connection): void {
     clearTimeout(route.timer);
     const id = this.#options.node.connect(connection, {
       isDialer: true,
       proven: provenOf(connection),
-      identified: (_, { relays }) => {
-        this.#redial = opened(this.#redial, now().monoMs);
-        route.isOldHolder = relays !== true;
-        queueMicrotask(() => this.#connect());
-      },
+      identified: () => void (this.#redial = opened(this.#redial, now().monoMs)),
     });
     if (id === undefined) return;
     const { onClose } = connection;
     connection.onClose = (code, reason) => {
       onClose(code, reason);
-      this.#ended(link, code);
+      this.#ended(route, code);
     };
   }
 
-  #ended(link: DialledLink, code: string): void {
-    const route = this.#routes.get(link);
-    if (route === undefined) return;
+  #ended(route: Route, code: string): void {
+    if (route !== this.#route) return;
+    const { link } = route;
     const { monoMs } = now();
-    this.#routes.delete(link);
+    this.#route = undefined;
     this.#endedMs.set(link, monoMs);
     route.dial.cancel();
     clearTimeout(route.timer);
@@ -130,11 +120,9 @@ export class ChannelNetwork implements Network {
   async stop(): Promise<void> {
     this.#shared.running.delete(this);
     clearTimeout(this.#pause);
-    for (const { dial, timer } of this.#routes.values()) {
-      dial.cancel();
-      clearTimeout(timer);
-    }
-    this.#routes.clear();
+    this.#route?.dial.cancel();
+    clearTimeout(this.#route?.timer);
+    this.#route = undefined;
   }
 
   // ---------------------------------------------------------------- what the store does for all its spaces

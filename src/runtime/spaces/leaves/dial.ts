@@ -3,7 +3,6 @@
  * dial succeeds only once a holder has answered, so the leaf's replica never sees any other connection.
  */
 import { HearsayError } from '../../../../crdts/errors/error.ts';
-import { NO_ACCESS } from '../../../core/cluster/space-grants.ts';
 import {
   type AccessMessage,
   decodeAccess,
@@ -22,8 +21,7 @@ import { withQuery } from '../../../platform/transport/member-dial.ts';
 
 export type Ending = readonly [code: string, reason: string];
 
-const TOO_OLD: Ending = ['VersionMismatch', 'This member does not support spaces. Upgrade it, or join another one.'];
-const MALFORMED: Ending = ['Malformed', 'The member sent an invalid list of members or invalid rights.'];
+const MALFORMED: Ending = ['Malformed', 'The member sent an invalid answer to the request for a space.'];
 
 /** The callbacks for one connection. */
 export interface Preamble {
@@ -66,10 +64,7 @@ export function spaceDial(dial: DialOnce, { begin, listed, ended }: SpaceDialPar
       waiting = inner;
       inner.onProgress = () => outer?.onProgress?.();
       inner.onClose = (...ending) => {
-        // A member of an earlier release closes with `NotPermitted` without sending the rights first. That counts as a
-        // message which grants no access.
-        const isBareRefusal = !isOver && access === null && ending[0] === 'NotPermitted';
-        if (outer === undefined) return fail((isBareRefusal && preamble.allowed(NO_ACCESS)) || ending);
+        if (outer === undefined) return fail(ending);
         outer.onClose(...ending);
         ended(ending, preamble);
       };
@@ -96,7 +91,7 @@ export function spaceDial(dial: DialOnce, { begin, listed, ended }: SpaceDialPar
           const ending = preamble.allowed(access);
           return ending === null ? undefined : fail(ending);
         }
-        if (answer === null) return fail(TOO_OLD);
+        if (answer === null) return fail(MALFORMED);
         const refusal = preamble.answered(answer, bytes);
         if (refusal !== null) return fail(refusal);
         if (isOver) return;

@@ -104,12 +104,9 @@ export class HistoryCheck {
         resolve(answer === 1);
         tunnel.close('Closing', 'The question is answered.');
       };
-      tunnel.onClose = (code) => {
+      tunnel.onClose = () => {
         clearTimeout(timer);
-        // A holder of 0.5.0 or earlier refuses the tunnel. It counts as having the events, because a leaf whose user
-        // has lost the right must still erase its copy.
-        if (code === 'Refused') resolve(true);
-        else reject(unanswered);
+        reject(unanswered);
       };
       tunnel.send(encodeClock(events));
     });

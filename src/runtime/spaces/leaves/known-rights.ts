@@ -49,7 +49,7 @@ export class KnownRights {
   /** Returns the replica's grant for the leaf's current token. */
   readonly rightsOf = (claims: Grant): Grant => {
     this.claims = claims;
-    return grantIn(claims, this.#name) ?? grantWith(claims, this.#name, this.#access ?? UNKNOWN);
+    return grantIn(claims, this.#name) ?? grantWith(claims, this.#access ?? UNKNOWN);
   };
 
   /** Whether a member has said that the user has no right to the space. */

@@ -13,7 +13,7 @@
  * Limits: the port limits the connections that it accepts. A holder also takes up to `connectionsMax` relayed leaves.
  *
  * The leaf's *request* and the holder's *answer* precede the hello (src/core/protocol/space-preamble.ts). The codes
- * with which a connection is closed are transmitted, and leaves of all releases act on them.
+ * with which a connection is closed are transmitted, and leaves act on them.
  */
 import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { FairShare, userOf } from '../../../core/cluster/fair-share.ts';
@@ -156,7 +156,7 @@ export class SpaceLeafServer {
 
   /** The rights come first, so that a leaf without any gets neither the data nor the holders of a space. */
   async #visitorOf(connection: Connection, request: SpaceRequest, signal: AbortSignal): Promise<Visitor> {
-    const { name: space, cluster, readsAccess, held } = request;
+    const { name: space, cluster, held } = request;
     checkSpaceName(space);
     const own = this.#node.cluster;
     // A leaf that met a member before it had a cluster has that member's id instead.
@@ -178,11 +178,8 @@ export class SpaceLeafServer {
         throw new HearsayError(HISTORY_LOST.code, HISTORY_LOST.message);
       }
     }
-    if (readsAccess && !signal.aborted) connection.send(encodeAccess(access));
-    // A leaf of an earlier release does not set `readsAccess`, and takes its rights from its token. It would sync
-    // nothing in a space that only `authorize` grants, so it is refused.
-    if (!readsAccess && access.isFromApp) throw spaceNotCovered(space);
-    const { spaces: _, ...grant } = grantFrom(token, space, access);
+    if (!signal.aborted) connection.send(encodeAccess(access));
+    const grant = grantFrom(token, space, access);
     return { space, address, appVersion, store: storeNodeOf(connection), proof: { node: proven.node, grant } };
   }
 

@@ -73,15 +73,15 @@ export class SharedNetwork {
     };
   }
 
-  /** Opens a channel that concerns no single space. Returns undefined if no connected member accepts channels. */
+  /** Opens a channel that concerns no single space. Returns undefined if no member is connected. */
   channel(query: string): Connection | undefined {
-    const link = [...this.#mesh.dialled].findLast(({ relays }) => relays);
+    const link = [...this.#mesh.dialled].at(-1);
     return link && openChannel(link, NOBODY, query);
   }
 
   /**
    * Asks one member which of these spaces the user may no longer read, and which were deleted. Each loss is certain,
-   * except `Partial`. Rejects with `Unreachable` if no member that knows the question is connected, or it does not answer.
+   * except `Partial`. Rejects with `Unreachable` if no member is connected, or it does not answer.
    */
   async lostSpaces(names: readonly string[]): Promise<Map<string, Loss>> {
     const losses = new Map<string, Loss>();

@@ -163,7 +163,6 @@ export class SpaceLeaf {
         name: this.#name,
         cluster: node.cluster,
         linked: [...this.#links.values()].slice(0, LINKED_MAX),
-        readsAccess: true,
         readsMembers: this.#spares !== undefined,
         held,
       },
@@ -183,7 +182,7 @@ export class SpaceLeaf {
     return this.#listsEvents && access !== null ? { access, events: this.#replica.confirmedEvents() } : undefined;
   }
 
-  /** ⚑ history-kept: `held` is what the request has listed. A member of 0.5.0 or earlier ignores it, and is obeyed. */
+  /** ⚑ history-kept: `held` is what the request has listed. */
   #onAccess({ isHistoryLost, ...access }: AccessMessage, held: HeldCopy | undefined): Ending | null {
     if (!this.rights.isNarrowedBy(access)) {
       if (!isHistoryLost) return this.#allowed(access);

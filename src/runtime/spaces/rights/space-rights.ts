@@ -303,7 +303,7 @@ export class SpaceRights {
 /** Returns the grant for the result of `SpaceRights.access`. Throws `NotPermitted`. */
 export function grantFrom(token: Grant, space: string, access: SpaceAccess): Grant {
   if (access.read.length === 0) throw spaceNotCovered(space, access.isFromApp);
-  return grantIn(token, space) ?? grantWith({ spacesMax: SPACES_MAX.authorized, ...token }, space, access);
+  return grantIn(token, space) ?? grantWith({ spacesMax: SPACES_MAX.authorized, ...token }, access);
 }
 
 function isKept({ isGainIgnored }: Follow, before: SpaceAccess | undefined, after: SpaceAccess | undefined): boolean {

@@ -1,11 +1,11 @@
-/** Transfers between this version and released ones, whose limit on requests in flight is fixed. */
+/** Transfers between this version and the previous release. */
 import { describe, expect, test } from 'vitest';
 import { filesOf } from '../../../../src/app/files/index.ts';
 import { generateKey, issueToken, open } from '../../../../src/index.ts';
 import { contentsOf, digestOf, digestOfBlob } from '../../../support/features/files.ts';
 import { startProxy } from '../../../support/network/proxy.ts';
-import { buildRelease, hasRelease } from '../../../support/releases/released.ts';
-import { afterEachTidy, later, until } from '../../../support/stores.ts';
+import { buildRelease, hasRelease, PREVIOUS } from '../../../support/releases/released.ts';
+import { afterEachTidy, later } from '../../../support/stores.ts';
 
 afterEachTidy();
 
@@ -14,8 +14,8 @@ const BYTES = contentsOf(6_000_000);
 /** A transfer then fails at its first interruption. */
 const NO_RETRY = { timeoutMs: 0 } as const;
 
-describe.each(['0.2.0', '0.4.0'] as const)('with %s', (release) => {
-  test.skipIf(!hasRelease(release)).each([
+describe(`with ${PREVIOUS}`, () => {
+  test.skipIf(!hasRelease(PREVIOUS)).each([
     ['member', undefined],
     ['member', 'team'],
     ['leaf', undefined],
@@ -24,7 +24,7 @@ describe.each(['0.2.0', '0.4.0'] as const)('with %s', (release) => {
     '[FILES] a large file goes up and down with a released %s, in the space %s',
     { timeout: 180_000 },
     async (role, space) => {
-      const released = await buildRelease(release).load<typeof CURRENT>('hearsay', 'hearsay/files');
+      const released = await buildRelease(PREVIOUS).load<typeof CURRENT>('hearsay', 'hearsay/files');
       const [server, client] = role === 'member' ? [released, CURRENT] : [CURRENT, released];
       const key = generateKey();
       const proxy = await startProxy(0);
@@ -45,12 +45,9 @@ describe.each(['0.2.0', '0.4.0'] as const)('with %s', (release) => {
       later(() => device.close());
       const leaf = space === undefined ? device : await device.space(space);
       await leaf.synced();
-      const linkCount = proxy.openCount;
 
       await client.filesOf(leaf).put('a', BYTES, NO_RETRY);
       expect(await digestOfBlob(await client.filesOf(leaf).get('a', NO_RETRY))).toBe(digestOf(BYTES));
-      // A released member cannot make an idle connection give way, so the leaf closes it long before a minute has passed.
-      await until(() => proxy.openCount === linkCount);
     },
   );
 });

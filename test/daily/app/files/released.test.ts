@@ -1,27 +1,26 @@
-/** Files in a space while the cluster has members of 0.1.0c, which store contents without knowing what they are. */
+/** Files in a space while the cluster has a member of the previous release. */
 import { expect, test } from 'vitest';
 import { Client } from '../../../../src/api/client/index.ts';
 import { filesOf } from '../../../../src/app/files/index.ts';
 import { generateKey, issueToken, type OpenOptions, type open, type Store } from '../../../../src/index.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { contentsOf, digestOf, digestOfBlob, fileRecordsIn } from '../../../support/features/files.ts';
-import { buildRelease, hasRelease } from '../../../support/releases/released.ts';
+import { buildRelease, hasRelease, PREVIOUS } from '../../../support/releases/released.ts';
 import { allSettled, openMember, PATIENT, spacesOption } from '../../../support/features/spaces.ts';
 import { afterEachTidy, later, openStore, until } from '../../../support/stores.ts';
 
 afterEachTidy();
 
-const RELEASE = '0.1.0c';
 const WAIT = { timeoutMs: 60_000 } as const;
 const BYTES = contentsOf(200_000);
 /** The header, the hash list and the chunks of `BYTES`. */
 const RECORDS = 6;
 
-test.skipIf(!hasRelease(RELEASE))(
+test.skipIf(!hasRelease(PREVIOUS))(
   '[FILES] an older holder keeps the contents, drops the freed ones, and hands them on',
   { timeout: 180_000 },
   async () => {
-    const released = await buildRelease(RELEASE).load<{ open: typeof open }>('hearsay');
+    const released = await buildRelease(PREVIOUS).load<{ open: typeof open }>('hearsay');
     const key = generateKey();
     const common: OpenOptions = { key: key.text(), pace: { ...PATIENT.pace, sweepMs: 20, expiryGraceMs: 500 } };
     const listen = { port: 0, console: false };

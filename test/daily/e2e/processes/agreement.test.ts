@@ -1,20 +1,13 @@
 /**
  * Agreement between real processes. Three members compete for a lock and work on a queue while they are killed, paused,
  * partitioned and started from an old copy of their directory. They report to one recorder, which checks that the lock
- * never had two valid holders and that every acknowledged job was done. A second test mixes in a build without agreement.
+ * never had two valid holders and that every acknowledged job was done.
  */
 import { cpSync, lstatSync, rmSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { eventually } from '../../../support/eventually.ts';
 import type { Event } from '../../../support/processes/member-child.ts';
-import {
-  type Member,
-  OLDER_RELEASE,
-  olderBuild,
-  THIS_BUILD,
-  wireMembers,
-} from '../../../support/processes/member-processes.ts';
-import { hasRelease } from '../../../support/releases/released.ts';
+import { type Member, wireMembers } from '../../../support/processes/member-processes.ts';
 import { afterEachTidy, temporaryDir } from '../../../support/stores.ts';
 
 afterEachTidy();
@@ -134,38 +127,4 @@ describe.skipIf(process.platform === 'win32')('agreement between processes', { t
     expect(overlapsIn(recorder.held)).toEqual([]);
     expect(recorder.errors).toEqual([]);
   });
-
-  test.skipIf(!hasRelease(OLDER_RELEASE))(
-    'an older build syncs data, blocks init, and is an absent voter',
-    async () => {
-      const older = olderBuild();
-      const recorder = new Recorder();
-      const members = await startMembers(recorder, [THIS_BUILD, THIS_BUILD, older]);
-      const [a, b, c] = members;
-      const expectSyncing = async (phase: string): Promise<void> => {
-        for (const writer of members) {
-          await writer.ask('write', phase + writer.name);
-          for (const reader of members) expect(await reader.ask('read', phase + writer.name)).toBe(phase + writer.name);
-        }
-        for (const member of members) expect(await member.ask('refusals')).toEqual([]);
-      };
-      await expectSyncing('mixed');
-      await expect(a.ask('init')).rejects.toThrow(
-        new RegExp(`^AgreementRefused.* c \\(${c.id}\\) runs a version without`),
-      );
-
-      await c.kill();
-      await c.start();
-      await c.ask('write', 'upgraded');
-      await a.ask('init');
-      expect(await c.ask('agree', 'first')).toBe(true);
-
-      await c.kill();
-      await c.start(older);
-      await expectSyncing('downgraded');
-      expect(await b.ask('agree', 'second')).toBe(true);
-      expect((await a.ask('agreement')).voters).toContainEqual({ node: c.id, state: 'absent' });
-      expect(recorder.errors).toEqual([]);
-    },
-  );
 });

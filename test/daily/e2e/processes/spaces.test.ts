@@ -1,7 +1,6 @@
 /**
  * Placement between real processes, with the production limits. Clients add and remove set elements on a quorum, through
  * the library and over HTTP, at any member. Meanwhile members join, are killed, are partitioned, leave and are removed.
- * A second test mixes in a build without spaces.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
@@ -9,15 +8,7 @@ import { Client } from '../../../../src/api/client/index.ts';
 import { issueToken, openReadOnly } from '../../../../src/index.ts';
 import { Random } from '../../../../src/testing/index.ts';
 import { eventually } from '../../../support/eventually.ts';
-import {
-  KEY,
-  type Member,
-  OLDER_RELEASE,
-  olderBuild,
-  THIS_BUILD,
-  wireMembers,
-} from '../../../support/processes/member-processes.ts';
-import { hasRelease } from '../../../support/releases/released.ts';
+import { KEY, type Member, wireMembers } from '../../../support/processes/member-processes.ts';
 import { afterEachTidy, later } from '../../../support/stores.ts';
 
 afterEachTidy();
@@ -240,34 +231,4 @@ describe.skipIf(process.platform === 'win32')('spaces between processes', { time
     expect(owners.map((nodes) => nodes.length)).toEqual(SPACES.map(() => 3));
     expect(load.errors).toEqual([]);
   });
-
-  test.skipIf(!hasRelease(OLDER_RELEASE))(
-    'an older build blocks enabling, and later syncs the default space but owns nothing',
-    async () => {
-      const older = olderBuild();
-      const load = new Load();
-      const [a, b, c] = (await wireMembers(['a', 'b', 'c'], load)) as [Member, Member, Member];
-      await a.start();
-      await b.start(older);
-      await b.ask('write', 'stored by the older build');
-      await expect(a.ask('enableSpaces', 2)).rejects.toThrow(/^SpacesRefused/);
-
-      await b.kill();
-      await b.start(THIS_BUILD);
-      expect(await b.ask('read', 'stored by the older build')).toBe('stored by the older build');
-      await eventually(() => a.ask('enableSpaces', 2));
-      await a.ask('change', 'team:1', 1, true);
-
-      await c.start(older);
-      await eventually(async () => expect((await a.ask('look')).up).toBe(3));
-      for (const writer of [a, c]) {
-        await writer.ask('write', writer.name);
-        for (const reader of [a, b, c]) expect(await reader.ask('read', writer.name)).toBe(writer.name);
-      }
-      await settled([a, b]);
-      expect(await b.ask('elements', 'team:1')).toEqual([1]);
-      for (const member of [a, b, c]) expect(await member.ask('refusals')).toEqual([]);
-      expect(load.errors).toEqual([]);
-    },
-  );
 });

@@ -1,22 +1,17 @@
 /**
- * A rolling upgrade. Three processes of a released build are replaced one by one with this build during writes,
- * and then rolled back. No acknowledged write is lost, nothing deleted returns, and all three converge. A release that
- * has spaces, files and agreement uses them throughout.
+ * A rolling upgrade. Three processes of the previous release are replaced one by one with this build during writes.
+ * No acknowledged write is lost, nothing deleted returns, and all three converge. Spaces, files and agreement are in use
+ * throughout, also by a leaf of that release.
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { mkdirSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
-import { open as openRoot } from 'lmdb';
 import { beforeAll, describe, expect, test } from 'vitest';
-import { isThorough } from '../../../support/effort.ts';
-import { expiringKey } from '../../../../src/app/expiry/index.ts';
-import type * as Hearsay from '../../../../src/index.ts';
-import { generateKey, open, type OpenOptions, type Store } from '../../../../src/index.ts';
-import { eventually } from '../../../support/eventually.ts';
+import { generateKey } from '../../../../src/index.ts';
 import { type Proxy, startProxy } from '../../../support/network/proxy.ts';
-import { buildRelease, hasRelease, VERSIONS } from '../../../support/releases/released.ts';
+import { buildRelease, hasRelease, PREVIOUS } from '../../../support/releases/released.ts';
 import { findingsInDir } from '../../../support/storage/findings.ts';
 import { afterEachTidy, later, temporaryDir } from '../../../support/stores.ts';
 import type { tasks } from '../../../support/processes/upgrade-child.ts';
@@ -177,21 +172,9 @@ async function until(holds: () => boolean | Promise<boolean>, what: () => unknow
   }
 }
 
-/** Of the file in this directory, as `hearsay N` says it. */
-async function formatOf(dir: string): Promise<string> {
-  const root = openRoot({ path: dir, noSubdir: false, encoding: 'binary', readOnly: true, maxDbs: 2 });
-  const format = (root.getBinary('format') as Buffer | undefined)?.toString('latin1') ?? '';
-  await root.close();
-  return format;
-}
-
 const THIS_BUILD = new URL('../../../../dist/node/index.js', import.meta.url).href;
 
-/** The builds that have no write-ahead log. */
-const WITHOUT_LOG = ['0.1.0-early', '0.1.0a'];
-const WITHOUT_SPACES = [...WITHOUT_LOG, '0.1.0b'];
-
-describe('a cluster of an earlier release', { timeout: 480_000 }, () => {
+describe('a cluster of the previous release', { timeout: 480_000 }, () => {
   let script = '';
   beforeAll(async () => {
     // Inside of the project, so that it finds packages; and not in a directory that git looks at.
@@ -207,16 +190,14 @@ describe('a cluster of an earlier release', { timeout: 480_000 }, () => {
     return () => rmSync(dirname(script), { recursive: true, force: true });
   });
 
-  test.runIf(isThorough).for(VERSIONS)(
-    '[UPGRADE] %s is upgraded node by node and rolled back under writes: nothing is lost, and nothing deleted returns',
-    async (version, { skip }) => {
-      skip(!hasRelease(version), `the commit of version ${version} is not in this clone`);
-      const thatBuild = buildRelease(version).url;
+  test.skipIf(!hasRelease(PREVIOUS))(
+    '[UPGRADE] is upgraded node by node under writes: nothing is lost, and nothing deleted returns',
+    async () => {
+      const thatBuild = buildRelease(PREVIOUS).url;
       const nodes = ['a', 'b', 'c'].map((name) => new Node(name, temporaryDir()));
       const [a, b, c] = nodes as [Node, Node, Node];
       const looks = (): Promise<Look[]> => Promise.all(nodes.map((node) => node.ask('look')));
       let seen: unknown;
-      let features: Features | undefined;
       const start = async (node: Node, library: string): Promise<void> => {
         await node.start(
           script,
@@ -225,7 +206,6 @@ describe('a cluster of an earlier release', { timeout: 480_000 }, () => {
         );
         await node.ask('ready');
         node.isUp = true;
-        if (features !== undefined) await votersNamed(node);
       };
       for (const node of nodes) await start(node, thatBuild);
       await until(
@@ -234,7 +214,7 @@ describe('a cluster of an earlier release', { timeout: 480_000 }, () => {
       );
 
       const setting = { key: KEY, join: nodes.map(({ entrance }) => entrance?.url as string), released: thatBuild };
-      if (!WITHOUT_SPACES.includes(version)) features = await Features.enable(a, setting);
+      const features = await Features.enable(a, setting);
 
       const ledger = new Ledger();
       let isOver = false;
@@ -245,14 +225,14 @@ describe('a cluster of an earlier release', { timeout: 480_000 }, () => {
       const phase = async (name: string): Promise<void> => {
         const before = ledger.acknowledged;
         const up = nodes.filter(({ isUp }) => isUp);
-        await features?.step(up[phases.length % up.length] as Node);
+        await features.step(up[phases.length % up.length] as Node);
         await until(
           () => ledger.acknowledged >= before + WRITES_MIN,
           () => [name, ledger.acknowledged - before, ledger.failures],
         );
         phases.push(`${name}: ${ledger.acknowledged - before}`);
       };
-      const replace = async (node: Node, how: 'close' | 'SIGKILL', library: string): Promise<void> => {
+      const replace = async (node: Node, how: 'close' | 'SIGKILL'): Promise<void> => {
         const others = nodes.filter((other) => other !== node);
         const token = await node.ask('token');
         await Promise.all(others.map((other) => other.ask('resume', token)));
@@ -260,34 +240,17 @@ describe('a cluster of an earlier release', { timeout: 480_000 }, () => {
         // A session whose data the others have never waits for the node that is away.
         await Promise.all(others.map((other) => other.ask('resume', token)));
         await phase(`${node.name} is away`);
-        await start(node, library);
-        await phase(`${node.name} is ${library === THIS_BUILD ? 'new' : 'old'}`);
+        await start(node, THIS_BUILD);
+        await votersNamed(node);
+        await phase(`${node.name} is new`);
       };
       await phase('all are old');
-      const formatBefore = await formatOf(a.dir);
-      await replace(a, 'close', THIS_BUILD);
-      if (version === '0.1.0c') await expect(a.ask('setCopies', 2)).rejects.toThrow('SpacesRefused');
-      await replace(b, 'SIGKILL', THIS_BUILD);
-      await replace(c, 'close', THIS_BUILD);
-      await features?.expectWhole(nodes);
-      // Killed, this build leaves a write-ahead log. A build that knows none must not open the store without it.
-      await c.stop('SIGKILL');
-      if (WITHOUT_LOG.includes(version)) await expect(start(c, thatBuild)).rejects.toThrow('knows formats up to');
-      else await start(c, thatBuild).then(() => c.stop('SIGKILL'));
-      await start(c, THIS_BUILD);
-      await c.stop('close');
-      const isRolledBack = (await formatOf(c.dir)) === formatBefore;
-      if (isRolledBack) {
-        await start(c, thatBuild);
-        await replace(a, 'close', thatBuild);
-        await replace(b, 'close', thatBuild);
-      } else {
-        await expect(start(c, thatBuild)).rejects.toThrow('knows formats up to');
-        await start(c, THIS_BUILD);
-      }
+      await replace(a, 'close');
+      await replace(b, 'SIGKILL');
+      await replace(c, 'close');
       isOver = true;
       await Promise.all(writers);
-      await features?.expectWhole(nodes);
+      await features.expectWhole(nodes);
 
       await until(
         async () => {
@@ -300,8 +263,7 @@ describe('a cluster of an earlier release', { timeout: 480_000 }, () => {
       );
       for (const { counts, wentBack, state } of seen as Look[]) {
         expect({ wentBack, state }).toEqual({ wentBack: false, state: 'open' });
-        // A leaf of this build sends its `offer` before it knows the member, and a released one ignores that.
-        const isWrong = isRolledBack ? /^(refused|bug|guard: alarm)/ : /^(refused|bug|guard: alarm|.*unknown type)/;
+        const isWrong = /^(refused|bug|guard: alarm|.*unknown type)/;
         const wrong = Object.keys(counts).filter((name) => isWrong.test(name));
         expect(wrong).toEqual([]);
       }
@@ -317,9 +279,7 @@ describe('a cluster of an earlier release', { timeout: 480_000 }, () => {
         await node.stop('close');
         expect(await findingsInDir(node.dir)).toEqual([]);
       }
-      console.log(
-        `   from ${version} and back: ${phases.join(', ')}; without an answer: ${JSON.stringify(ledger.failures)}`,
-      );
+      console.log(`   from ${PREVIOUS}: ${phases.join(', ')}; without an answer: ${JSON.stringify(ledger.failures)}`);
       // Of every kind, most were written, and half of those changed.
       for (const kind of KIND_NAMES) {
         const after = isRight.filter(([key]) => key.startsWith(`${kind} `)).map(([, things]) => things);
@@ -328,46 +288,3 @@ describe('a cluster of an earlier release', { timeout: 480_000 }, () => {
     },
   );
 });
-
-/** The last released build that knows no deadlines. */
-const WITHOUT_DEADLINES = '0.3.0';
-
-test.runIf(isThorough && hasRelease(WITHOUT_DEADLINES))(
-  '[UPGRADE] an older member removes only the deadline of a key, and after its upgrade the key also ends on an older device',
-  async () => {
-    const older = await buildRelease(WITHOUT_DEADLINES).load<typeof Hearsay>('hearsay');
-    const start = async (openWith: typeof open, options: OpenOptions): Promise<Store> => {
-      const store = await openWith({ ...QUICK, ...options });
-      later(() => store.close());
-      return store;
-    };
-    const listen = { port: 0, host: '127.0.0.1', console: false } as const;
-    // This member leaves expired keys to the other one, so that the two do not race.
-    const pace = { ...QUICK.pace, expiryGraceMs: 86_400_000 };
-    const newer = await start(open, { storage: 'memory', listen, pace });
-    const join = [newer.address as string];
-    const other = { dir: temporaryDir(), listen, join };
-    const member = await start(older.open, other);
-    const device = await start(older.open, { storage: 'memory', role: 'leaf', join });
-    const [early, late] = [expiringKey(newer, 'early'), expiringKey(newer, 'late')];
-    for (const key of [early, late])
-      await newer.batch(() => [key.counter().add(2), key.map().set('name', 'Ann'), key.expire(3_600_000)]);
-    const expectShown = (stores: readonly Store[], key: string, values: unknown[]) =>
-      eventually(() => {
-        for (const store of stores) expect([store.counter(key).get(), store.map(key).toObject()]).toEqual(values);
-      });
-    await expectShown([member, device], 'late', [2, { name: 'Ann', '~key-ttl': true }]);
-
-    await early.expire(1);
-    await expectShown([member, device, newer], 'early', [2, { name: 'Ann' }]);
-    await eventually(() => expect([early.ttlMs(), early.counter().get()]).toEqual([undefined, 2]));
-
-    await member.close();
-    const upgraded = await start(open, other);
-    expect(expiringKey(upgraded, 'late').ttlMs()).toBeGreaterThan(0);
-    await late.expire(1);
-    await eventually(() => {
-      for (const store of [newer, upgraded, device]) expect([...store.keys()]).toEqual(['early']);
-    });
-  },
-);

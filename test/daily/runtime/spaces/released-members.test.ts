@@ -1,16 +1,15 @@
-/** Spaces together with members and leaves of 0.1.0c, which has no channels, no zones and a fixed number of copies. */
+/** Spaces together with members and leaves of the previous release. */
 import { beforeAll, expect, test } from 'vitest';
 import { filesOf } from '../../../../src/app/files/index.ts';
 import { generateKey, issueToken, type open, type OpenOptions, type Store } from '../../../../src/index.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { drain, linesOf } from '../../../support/features/feeds.ts';
-import { buildRelease, hasRelease } from '../../../support/releases/released.ts';
+import { buildRelease, hasRelease, PREVIOUS } from '../../../support/releases/released.ts';
 import { allSettled, holdersOf, openCluster, openMember, spacesOption } from '../../../support/features/spaces.ts';
 import { afterEachTidy, later, openStore, temporaryDir } from '../../../support/stores.ts';
 
 afterEachTidy();
 
-const RELEASE = '0.1.0c';
 const PATIENT = { timeoutMs: 50_000 } as const;
 
 const key = generateKey();
@@ -18,7 +17,7 @@ const token = issueToken(key, { user: 'ann', write: ['ann/'], spaces: [{ prefix:
 
 let released: { open: typeof open };
 beforeAll(async () => {
-  if (hasRelease(RELEASE)) released = await buildRelease(RELEASE).load('hearsay');
+  if (hasRelease(PREVIOUS)) released = await buildRelease(PREVIOUS).load('hearsay');
 }, 180_000);
 
 async function openReleased(options: OpenOptions): Promise<Store> {
@@ -44,7 +43,7 @@ async function readAt(member: Store, name: string): Promise<Set<unknown>> {
   return new Set(space.set('set').values());
 }
 
-test.skipIf(!hasRelease(RELEASE))(
+test.skipIf(!hasRelease(PREVIOUS))(
   'spaces sync and get quorums with older members, also after a newer one has joined',
   { timeout: 180_000 },
   async () => {
@@ -70,9 +69,7 @@ test.skipIf(!hasRelease(RELEASE))(
     const leaf = await openStore({ ...asLeaf, join: [members[0]?.address as string] });
     await writeAll(leaf, 'team:old');
     const old = await leaf.space('team:old');
-    const put = filesOf(old).put('menu', new Blob(['tea']), { timeoutMs: 0 });
-    await expect(put).rejects.toThrow(/does not support files.*Upgrade/);
-    await expect(old.agreed('n').get(PATIENT)).rejects.toMatchObject({ code: 'AgreementRefused' });
+    await filesOf(old).put('menu', new Blob(['tea']), PATIENT);
     await filesOf(leaf).put('ann/menu', new Blob(['tea']), PATIENT);
 
     members.push(await openMember({ key }, members));
@@ -82,13 +79,16 @@ test.skipIf(!hasRelease(RELEASE))(
     const [relayed, held] = [names.find(isRelayed), names.find((name) => !isRelayed(name))] as [string, string];
     for (const name of [relayed, held]) await writeAll(leaf, name);
 
-    const older = await openReleased({ ...asLeaf, space: held, join: [members[2]?.address as string] });
-    await older.synced();
-    expect(older.register('plan').get()).toBe(held);
+    const older = await openReleased({ ...asLeaf, join: [members[2]?.address as string] });
+    for (const name of [relayed, held]) {
+      const space = await older.space(name);
+      await space.synced();
+      expect(space.register('plan').get()).toBe(name);
+    }
   },
 );
 
-test.skipIf(!hasRelease(RELEASE))(
+test.skipIf(!hasRelease(PREVIOUS))(
   'the directory of an older leaf of a space opens, and uploads its unsent writes',
   async () => {
     const memberDir = temporaryDir();
@@ -114,7 +114,7 @@ test.skipIf(!hasRelease(RELEASE))(
   },
 );
 
-test.skipIf(!hasRelease(RELEASE))('an older leaf keeps writing on a quorum while the copies change', async () => {
+test.skipIf(!hasRelease(PREVIOUS))('an older leaf keeps writing on a quorum while the copies change', async () => {
   const members = await openCluster(3, { key, copies: 1 });
   const [first] = members as [Store];
   const asLeaf = { storage: 'memory', role: 'leaf', space: 'team:1', token } as const;
@@ -146,34 +146,7 @@ test.skipIf(!hasRelease(RELEASE))('an older leaf keeps writing on a quorum while
   }
 });
 
-test.skipIf(!hasRelease(RELEASE))(
-  'an older member blocks a change of the copies, and owns nothing after one',
-  async () => {
-    const members = await openCluster(2, { key, copies: 1 });
-    const [first] = members as [Store];
-    const older = await openReleasedMember(members);
-    await allSettled([...members, older]);
-    const missing = [older.status().node];
-    await expect(first.spaces.setCopies(2)).rejects.toMatchObject({ code: 'SpacesRefused', facts: { missing } });
-    await older.leave(PATIENT);
-    await eventually(() => first.spaces.setCopies(2));
-    await allSettled(members);
-
-    const late = await openReleasedMember(members);
-    await late.register('default').set('synced');
-    await eventually(() => expect(first.register('default').get()).toBe('synced'));
-    const share = first.spaces.placement().members.find(({ node }) => node === late.status().node);
-    expect(share).toMatchObject({ standing: 'unaware', owned: 0 });
-    await using space = await first.space('team:1');
-    await space
-      .with({ w: 'all', ...PATIENT })
-      .set('set')
-      .add('kept');
-    expect(await readAt(members[1] as Store, 'team:1')).toEqual(new Set(['kept']));
-  },
-);
-
-test.skipIf(!hasRelease(RELEASE))('a feed works beside an older member, and reads from the newer holders', async () => {
+test.skipIf(!hasRelease(PREVIOUS))('a feed works beside an older member', async () => {
   const members = await openCluster(2, { key, copies: 3 });
   const old = await openReleasedMember(members);
   await allSettled([...members, old]);

@@ -1,8 +1,8 @@
-/** Where the shares of a stock are after members have closed one after another: in spaces, and beside an earlier release. */
+/** Where the shares of a stock are after members have closed one after another: in spaces, and beside the previous release. */
 import { describe, expect, test, vi } from 'vitest';
 import type * as Hearsay from '../../../../src/index.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { buildRelease, hasRelease } from '../../../support/releases/released.ts';
+import { buildRelease, hasRelease, PREVIOUS } from '../../../support/releases/released.ts';
 import { openCluster, openMember, PATIENT } from '../../../support/features/spaces.ts';
 import { afterEachTidy, later, openStore, until } from '../../../support/stores.ts';
 
@@ -40,9 +40,9 @@ test('the first holder of an idle space hands over, the second keeps half, and a
   });
 });
 
-describe.skipIf(!hasRelease('0.4.0'))('a member of 0.4.0', () => {
+describe.skipIf(!hasRelease(PREVIOUS))('a member of the previous release', () => {
   test.each([0, 1])('at position %i of the stops leaves half to the last member', { timeout: 180_000 }, async (at) => {
-    const older = await buildRelease('0.4.0').load<typeof Hearsay>('hearsay');
+    const older = await buildRelease(PREVIOUS).load<typeof Hearsay>('hearsay');
     const last = await openMember();
     const options = { storage: 'memory', discovery: 'none', listen: { port: 0, console: false }, ...PATIENT } as const;
     const released = await older.open({ ...options, join: [last.address as string] });
@@ -65,7 +65,6 @@ describe.skipIf(!hasRelease('0.4.0'))('a member of 0.4.0', () => {
     const { holder } = second.stock('ticket');
 
     await closePatiently(first);
-    // The released member gives all to one member. That one evens the shares out.
     await eventually(() => expect(sharesOf([second, last])).toEqual([15, 15]));
     await second.close();
     expect(last.stock('ticket').shares()).toEqual({ [holder]: 15, [last.stock('ticket').holder]: 15 });

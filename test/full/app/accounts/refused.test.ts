@@ -199,29 +199,6 @@ test('a write is not saved while its notice is on its way, also after a restart'
   await until(() => leaf.status().leaf?.onlyHere === 0);
 });
 
-test('notices in the earlier format are listed once, and say what they lack', async () => {
-  const member = await openMember(() => 'No.');
-  const [valve, dir] = [await startValve(member, { isOldLeaf: true }), temporaryDir()];
-  const leaf = await openLeaf(valve.url, { dir });
-  void collection(leaf, todos).insert({ id: 'a', title: 'Tea' });
-  void leaf.batch(() => {
-    for (let n = 0; n < 25; n++) void leaf.register(`wide/${n}`).set(n === 0 ? 'x'.repeat(10_000) : n);
-  });
-  await until(() => refusedActions(leaf).get()[1]?.writes.length === 20);
-  const items = refusedActions(leaf, [todos]).get();
-  expect(items).toMatchObject([
-    { rows: [{ kind: 'insert', values: { title: 'Tea' } }], missingCount: 0 },
-    { missingCount: 6 },
-  ]);
-  expect(noticeCount(member)).toBe(refusedWrites(leaf).get().length);
-  await refusedActions(leaf).dismiss(items[1]?.id as string);
-  await leaf.close();
-
-  const upgraded = await openLeaf(member.address, { dir });
-  expect(refusedActions(upgraded, [todos]).get()).toEqual(items.slice(0, 1));
-  await until(() => noticeCount(member) === 0);
-});
-
 test('withheld writes are described as rows too', async () => {
   const [key, dir] = [generateKey(), temporaryDir()];
   const tokenFor = (prefix: string): string => issueToken(key, { user: 'ann', write: [prefix] });

@@ -1,10 +1,10 @@
-/** Starter rows with a member and a device of a released version, which know nothing of seeds. */
+/** Starter rows with a member and a device of the previous release. */
 import { expect, test } from 'vitest';
 import { refusedWrites } from '../../../../src/app/accounts/index.ts';
 import * as Collections from '../../../../src/app/collections/index.ts';
 import type * as Hearsay from '../../../../src/index.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { buildRelease, hasRelease } from '../../../support/releases/released.ts';
+import { buildRelease, hasRelease, PREVIOUS } from '../../../support/releases/released.ts';
 import { afterEachTidy, later, openStore } from '../../../support/stores.ts';
 
 afterEachTidy();
@@ -15,10 +15,10 @@ const STARTERS = ['car', 'food'].map((id) => ({ id, name: id, uses: 5 }));
 const kindsIn = ({ defineCollection, counter }: typeof Collections) =>
   defineCollection('kinds', { name: '', uses: counter() });
 
-test.skipIf(!hasRelease('0.4.0')).each([false, true])(
-  "a seed beats no edit or delete of 0.4.0, with that release's row rules: %s",
+test.skipIf(!hasRelease(PREVIOUS)).each([false, true])(
+  'a seed beats no edit or delete of the previous release, with its row rules: %s',
   async (hasRules) => {
-    const older = await buildRelease('0.4.0').load<Library>('hearsay', 'hearsay/collections');
+    const older = await buildRelease(PREVIOUS).load<Library>('hearsay', 'hearsay/collections');
     const [kinds, oldKinds] = [kindsIn(Collections), kindsIn(older)];
     const key = older.generateKey();
     const leaf = {

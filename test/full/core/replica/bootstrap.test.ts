@@ -142,21 +142,6 @@ describe('a member that has yet to reach the cluster that it joins', () => {
     expect(b.replica.cluster).toBe(established.replica.cluster);
   });
 
-  test('forms a cluster with a peer of an earlier release, which says hello without waiting', () => {
-    for (let run = 0; run < 10; run++) {
-      const world = new World();
-      const [b, older] = [newMember(world, 'b', false), newMember(world, 'older', false)];
-      const { replica } = older;
-      const connect = replica.connect.bind(replica);
-      replica.connect = (link, now) => connect(link, now, true);
-      for (let dial = 0; dial < 2; dial++) {
-        if (b.links.size === 0) world.connect(b, older);
-        world.run(1_000);
-      }
-      expect([upCount(b), upCount(older)]).toEqual([2, 2]);
-    }
-  });
-
   test('closes a connection that sends garbage', () => {
     const world = new World();
     const b = newMember(world, 'b', false);

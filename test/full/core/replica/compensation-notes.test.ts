@@ -5,7 +5,7 @@ import { registerValue } from '../../../../crdts/types/register.ts';
 import { generateKey, issueToken, open, type Store } from '../../../../src/index.ts';
 import { engineOf } from '../../../../src/testing/app/ledger.ts';
 import { startProxy } from '../../../support/network/proxy.ts';
-import { buildRelease, hasRelease } from '../../../support/releases/released.ts';
+import { buildRelease, hasRelease, PREVIOUS } from '../../../support/releases/released.ts';
 import { afterEachTidy, later, openStore, QUICK, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();
@@ -19,7 +19,7 @@ function notesOf(member: Store): unknown[] {
   return Array.from(records, ([, row]) => registerValue(row.entries, 0)).filter((note) => note !== undefined);
 }
 
-test("the note about a counter's copy has the fields that release 0.1.0c reads", async () => {
+test("the note about a counter's copy has the fields that other releases read", async () => {
   const key = generateKey();
   const validate = ({ newValue }: { newValue?: unknown }): boolean => newValue !== undefined;
   const member = await openStore({ storage: 'memory', listen: { port: 0 }, key, validate, pace: QUICK });
@@ -41,20 +41,17 @@ test("the note about a counter's copy has the fields that release 0.1.0c reads",
   ]);
 });
 
-const RELEASE = '0.3.0';
-
-describe.skipIf(!hasRelease(RELEASE))('a reset that has seen only the first of two copies', () => {
+describe.skipIf(!hasRelease(PREVIOUS))('a reset that has seen only the first of two copies', () => {
   const opens = { current: open } as Record<'current' | 'released', typeof open>;
   beforeAll(async () => {
-    opens.released = (await buildRelease(RELEASE).load<{ open: typeof open }>('hearsay')).open;
+    opens.released = (await buildRelease(PREVIOUS).load<{ open: typeof open }>('hearsay')).open;
   }, 180_000);
 
-  // The release neither writes nor reads `forerunners`, so it leaves the amount (F62).
   test.each([
-    ['current', 'current', 0],
-    ['released', 'current', 5],
-    ['current', 'released', 5],
-  ] as const)('with the notes of a %s member, read by a %s one, leaves %i', async (writer, reader, amount) => {
+    ['current', 'current'],
+    ['released', 'current'],
+    ['current', 'released'],
+  ] as const)('with the notes of a %s member, read by a %s one, leaves nothing', async (writer, reader) => {
     const [key, dir] = [generateKey(), temporaryDir()];
     const [toAnn, toBob] = [await startProxy(0), await startProxy(0)];
     later(() => Promise.all([toAnn.close(), toBob.close()]));
@@ -105,7 +102,7 @@ describe.skipIf(!hasRelease(RELEASE))('a reset that has seen only the first of t
       await until(() => ann.has(marker) && bob.has(marker));
       return [second, ann, bob].map((store) => store.counter('n').get());
     };
-    expect(await amounts()).toEqual([amount, amount, amount]);
+    expect(await amounts()).toEqual([0, 0, 0]);
     await reset(bob);
     expect(await amounts()).toEqual([0, 0, 0]);
   });

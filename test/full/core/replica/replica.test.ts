@@ -275,18 +275,10 @@ describe('two replicas', () => {
     expect([...a.data.keys()]).toEqual(['y']);
   });
 
-  it.each([
-    ['of a release without lists of removed dots', false],
-    ['of this release', true],
-  ])('[DELETE] a member sends a delete to a peer %s in a format that the peer reads', (_, isOfToday) => {
+  it('[DELETE] a member sends a delete to a leaf as a list of removed dots', () => {
     const world = new World();
     const [a, b] = [world.node('a'), world.node('b')];
     const away = world.node('away', { role: 'leaf' });
-    world.tap = ({ from, bytes, message }) => {
-      if (message?.type !== 'hello' || from !== 'away' || isOfToday) return bytes;
-      const { readsGone: _readsGone, ...older } = message;
-      return encodeMessage(older, decodeFrame(bytes).number);
-    };
     for (const key of ['x', 'y']) a.data.register(key).set(1);
     world.connect(a, b);
     const link = world.connect(away, a);
@@ -298,7 +290,7 @@ describe('two replicas', () => {
     world.run(2_000);
     const told = world.sent.flatMap(({ to, message }) => (to === 'away' && message?.type === 'alive' ? [message] : []));
     expect(told.length).toBeGreaterThan(0);
-    for (const { held, gone } of told) expect([held.length > 0, gone !== undefined]).toEqual([!isOfToday, isOfToday]);
+    for (const { held, gone } of told) expect([held.length > 0, gone !== undefined]).toEqual([false, true]);
     expect([...away.data.keys()]).toEqual(['y']);
   });
 

@@ -9,7 +9,7 @@ import { setRegister } from '../../../../crdts/types/register.ts';
 import type { Edit } from '../../../../crdts/engine/engine.ts';
 import type { Grant } from '../../../../src/core/cluster/grants.ts';
 import { holderOf } from '../../../../src/core/inspect/stock/stocks.ts';
-import { decodeFrame, encodeMessage } from '../../../../src/core/protocol/codec.ts';
+import { encodeMessage } from '../../../../src/core/protocol/codec.ts';
 import type { ReplicaOptions } from '../../../../src/core/replica/contract.ts';
 import { refusalsIn } from '../../../../src/core/replica/outcomes/stored-refusals.ts';
 import { Random } from '../../../../src/testing/kit/random.ts';
@@ -211,21 +211,6 @@ describe('takes', () => {
     shop.at(0).replica.receive(link as number, encodeMessage(message as never), shop.now());
     shop.run(1_000);
     expect([shop.at(0).count('stock: share given'), stockOf(leaf).share, leaf.links.size]).toEqual([1, 2, 1]);
-  });
-
-  test('a member of an earlier release gets neither a request nor a share', () => {
-    const shop = new Shop();
-    shop.tap = ({ from, bytes }) => {
-      const { message, number } = decodeFrame(bytes);
-      if (from !== 'm2' || message?.type !== 'hello') return bytes;
-      const { keepsStocks: _, ...older } = message;
-      return encodeMessage(older, number);
-    };
-    shop.isolate(shop.at(2));
-    shop.mesh();
-    expect(shop.stocked(8).shares).toEqual([4, 4, 0]);
-    expect(shop.finish(shop.request(shop.leaf(shop.at(0)), 8))).toEqual(['done']);
-    expect(shop.sent.filter(({ to, message }) => to === 'm2' && message?.type === 'want')).toEqual([]);
   });
 });
 

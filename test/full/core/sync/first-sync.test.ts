@@ -56,16 +56,6 @@ describe('compression', () => {
     expect(sent.filter(({ bytes }) => decodeFrame(bytes).isCompressed).length).toBeGreaterThan(30);
   });
 
-  test('a peer of an earlier release gets nothing compressed', () => {
-    const { world, member } = filled();
-    world.tap = ({ message, bytes }) => {
-      if (message?.type !== 'hello') return bytes;
-      const { readsCompressed: _, ...older } = message;
-      return encodeMessage(older, 1);
-    };
-    expect(firstSync(world, member, 'old').filter(({ bytes }) => decodeFrame(bytes).isCompressed)).toEqual([]);
-  });
-
   const SECRET = 'The code of the safe is 4-8-15-16-23-42, says Ann.';
   const WRONG = 'abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWX';
 

@@ -1,4 +1,4 @@
-/** Syncing counters with many chains: the cost of an addition, resets, older peers, and the simulator. */
+/** Syncing counters with many chains: the cost of an addition, resets, and the simulator. */
 import { describe, expect, it } from 'vitest';
 import { Reader, Writer } from '../../../../crdts/encoding/bytes.ts';
 import { Clock } from '../../../../crdts/causality/clock.ts';
@@ -136,19 +136,6 @@ describe('a large counter', () => {
     world.settle();
     expect(a.count('refused: record')).toBeGreaterThan(0);
     expect(a.data.counter('visits').get()).toBe(40);
-  });
-
-  it('is sent whole to a peer that does not read partial records', () => {
-    const { world, a, leaf, values } = cluster(200, ({ from, bytes, message }) => {
-      if (message?.type !== 'hello' || from !== 'b') return bytes;
-      const { readsPartial: _, ...older } = message;
-      return encodeMessage(older, decodeFrame(bytes).number);
-    });
-    for (const node of [a, leaf]) add(node);
-    world.run(1_000);
-    expect(values()).toEqual([202, 202, 202]);
-    expect(sentTo(world, 'b').some(({ isPartial }) => isPartial)).toBe(false);
-    expect(sentTo(world, 'leaf').at(-1)).toMatchObject({ isPartial: true, entries: { length: 1 } });
   });
 
   it('makes every replica that an addition is relayed to wait for the rest of its batch', () => {

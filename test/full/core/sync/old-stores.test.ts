@@ -128,26 +128,6 @@ describe('a leaf of an old store', () => {
     while (!isInSync(leaf, member) && visits++ < 10) expect(visit(world, leaf, member)).toBeLessThan(10_000);
     expect([isInSync(leaf, member), leaf.closed.includes('SketchTooShort')]).toEqual([true, true]);
   });
-
-  test('syncs with a build that knows no sketches', () => {
-    const { world, member } = aged(OLD);
-    world.tap = rewritten((message) => {
-      if (message.type !== 'hello') return message;
-      const { readsSketches: _, ...older } = message;
-      return older;
-    });
-    const leaf = world.node('leaf', { role: 'leaf', interests: ['mine/'] });
-    visit(world, leaf, member);
-    member.data.delete('mine/doomed');
-    world.run(3_000);
-    visit(world, leaf, member);
-    expect([valuesOf(leaf, 'mine/'), isInSync(leaf, member)]).toEqual([{ 'mine/kept': 'tea' }, true]);
-    const newer = world.sent.filter(
-      ({ message }) =>
-        message !== null && ('sketches' in message || (message.type === 'alive' && 'clockHash' in message)),
-    );
-    expect(newer).toEqual([]);
-  });
 });
 
 test('a new member stores the clock of an old store once, not with every message, during constant writes', () => {

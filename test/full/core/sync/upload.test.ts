@@ -240,7 +240,7 @@ describe('the history', () => {
 });
 
 describe('a leaf falls back to pushes and rounds', () => {
-  test('for a member of an earlier release', () => {
+  test('for a member that takes no uploads', () => {
     const { world, member, leaf, upload } = offline(null);
     world.tap = ({ bytes, message }) => {
       if (message?.type !== 'hello') return bytes;
@@ -438,7 +438,7 @@ describe('the format', () => {
       return { ...batch, records: batch.records.map((each) => ({ ...each, entries: [omitted, ...each.entries] })) };
     });
 
-    test('keeps its path, which members of 0.4.0 need', () => {
+    test('keeps its path', () => {
       const read = readBatches(packed(batches));
       expect([read.batches, read.shortened.size]).toEqual([batches, 0]);
     });

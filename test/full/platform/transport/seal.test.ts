@@ -349,9 +349,9 @@ describe('[seal] authentication', () => {
         const open = Buffer.from([
           ...Buffer.from('hsl'),
           1,
-          1,
-          1,
-          1,
+          2,
+          2,
+          2,
           kind,
           claims.length >> 8,
           claims.length & 255,
@@ -571,7 +571,7 @@ describe('[seal] on the wire', () => {
       ['dialer', 5],
       ['dialer', 6],
     ] as const) {
-      for (const version of [0, at === 4 ? 2 : 1, 3, 255]) {
+      for (const version of [0, side === 'listener' && at === 4 ? 2 : 1, 3, 255]) {
         const tamper: Tamper = (bytes, from, number) => {
           if (from !== side || number !== 0) return [bytes];
           const changed = Uint8Array.from(bytes);

@@ -344,7 +344,7 @@ describe('a lane', () => {
     const node = { meter: { bytesReceived: 0 }, hasLink: () => true, subject: () => ({ identity }) };
     const note = (what: string) => (): void => void seen.push(what);
     const events = { opened: note('opened'), received: note('received'), closed: note('closed') };
-    const lanes = new Lanes(node as unknown as Node, { byte: LANE_BYTE, flag: 'agrees' }, events);
+    const lanes = new Lanes(node as unknown as Node, LANE_BYTE, events);
     const connection = {
       onMessage: note('replica'),
       onClose: () => {},
@@ -354,13 +354,10 @@ describe('a lane', () => {
     return { lanes, connection, seen, entry };
   }
 
-  test.each([
-    ['leaf', true],
-    ['member', undefined],
-  ] as const)('never opens to a %s with agrees = %s', async (role, agrees) => {
+  test('never opens to a leaf', async () => {
     const { lanes, connection, seen } = lane();
     connection.onMessage(MESSAGE);
-    lanes.identified(1, { node: 'peer', role, agrees });
+    lanes.identified(1, { node: 'peer', role: 'leaf' });
     await Promise.resolve();
     connection.onMessage(MESSAGE);
     expect(seen).toEqual(['replica']);
@@ -368,7 +365,7 @@ describe('a lane', () => {
 
   test('holds the messages of a member that has left until it is back, up to a limit', async () => {
     const { lanes, connection, seen, entry } = lane('left');
-    lanes.identified(1, { node: 'peer', role: 'member', agrees: true });
+    lanes.identified(1, { node: 'peer', role: 'member' });
     connection.onMessage(MESSAGE);
     await Promise.resolve();
     expect(seen).toEqual([]);

@@ -1,16 +1,13 @@
-/** Agreed keys, locks and queues in named spaces: separation, rights, room, deletion, closing and older members. */
+/** Agreed keys, locks and queues in named spaces: separation, rights, room, deletion and closing. */
 import { expect, test } from 'vitest';
 import { Client } from '../../../../src/api/client/index.ts';
 import { Table } from '../../../../src/core/agreement/table.ts';
 import { nameIn } from '../../../../src/core/protocol/agreement-names.ts';
 import type { Operation } from '../../../../src/core/protocol/agreement.ts';
-import { generateKey, type IssueOptions, issueToken, type open, type Store } from '../../../../src/index.ts';
-import { openLmdb } from '../../../../src/platform/storage/lmdb/lmdb.ts';
-import { putFormat } from '../../../support/storage/format.ts';
+import { generateKey, type IssueOptions, issueToken, type Store } from '../../../../src/index.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { buildRelease, hasRelease } from '../../../support/releases/released.ts';
-import { holdersOf, openCluster, openMember, PATIENT, spacesOption } from '../../../support/features/spaces.ts';
-import { afterEachTidy, codeOf, later, openStore, temporaryDir, until } from '../../../support/stores.ts';
+import { holdersOf, openCluster, openMember, PATIENT } from '../../../support/features/spaces.ts';
+import { afterEachTidy, codeOf, openStore, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();
 
@@ -169,59 +166,3 @@ test('closing a handle stops its workers and releases its leases, and no others;
   await holder.close();
   expect(await onVoter.lease('b').holder()).toBeNull();
 });
-
-/** The first release with agreement and spaces. */
-const RELEASE = '0.1.0c';
-
-test.skipIf(!hasRelease(RELEASE))(
-  'a member of an older release never gets a row of a space, and keeps working',
-  async () => {
-    const released = await buildRelease(RELEASE).load<{ open: typeof open }>('hearsay');
-    const dirs = [temporaryDir(), temporaryDir(), temporaryDir()];
-    // The older release opens this directory in the end, so it must have that release's layout.
-    await (await openLmdb({ dir: dirs[1] as string })).close();
-    await putFormat(dirs[1] as string, 'hearsay 3');
-    const [a, b] = (await openCluster(2, { key, copies: 2, each: (i) => ({ dir: dirs[i] as string }) })) as [
-      Store,
-      Store,
-    ];
-    const openOld = async (dir = dirs[2]): Promise<Store> => {
-      const store = await released.open({
-        ...PATIENT,
-        spaces: spacesOption(),
-        key: key.text(),
-        dir,
-        listen: { port: 0, console: false },
-        join: [a.address as string],
-      });
-      later(() => store.close());
-      return store;
-    };
-    let old = await openOld();
-    await old.ready();
-    await eventually(() => a.agreement.init({ voters: [a, b, old].map(idOf), trustDisks: true }));
-    const team = await a.space('team');
-    const inTeam = tokenOf({ spaces: [{ name: 'team', mode: 'write' }] });
-    for (const place of [team, clientOf(old, inTeam).space('team')])
-      expect(await outcomeOf(place.agreed('k').set(1))).toBe('AgreementRefused');
-
-    await old.close();
-    await eventually(() => team.agreed('k').set('secret'));
-    old = await openOld();
-    await eventually(() => old.agreed('k').set('plain'));
-    await team.agreed('k2').set('secret');
-    const names = async (): Promise<unknown> =>
-      (await clientOf(old).request<{ items: { name: string }[] }>('GET', '/v1/agreed')).json.items.map(
-        ({ name }) => name,
-      );
-    expect(await names()).toEqual([]);
-    // Once the spaces have no rows, it catches up without the steps that had some.
-    for (const name of ['k', 'k2']) await team.agreed(name).delete();
-    await eventually(async () => expect(await names()).toEqual(['k']));
-    expect(old.agreement.status().counts['malformed']).toBe(0);
-
-    await b.close();
-    await eventually(() => a.agreed('k').set('decided with the old voter'));
-    expect((await openOld(dirs[1])).agreement.status().failure?.code).toBe('FormatTooNew');
-  },
-);

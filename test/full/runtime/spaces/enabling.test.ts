@@ -57,11 +57,13 @@ test('enable does not wait for a member that cannot have spaces', async () => {
   // oxlint-disable-next-line typescript/unbound-method -- it is called with `call`
   const { identified } = Lanes.prototype;
   vi.spyOn(Lanes.prototype, 'identified').mockImplementation(function (this: Lanes, link, greeting) {
-    identified.call(this, link, { ...greeting, readsSpaces: false });
+    // As after a failure to start spaces.
+    this.stop();
+    identified.call(this, link, greeting);
   });
   const [a] = await threeMembers();
   await expect(a.spaces.enable({ timeoutMs: 600_000 })).rejects.toMatchObject({
     code: 'SpacesRefused',
-    message: expect.stringContaining('older release'),
+    message: expect.stringContaining('failed to start spaces'),
   });
 });

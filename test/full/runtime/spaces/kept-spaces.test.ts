@@ -2,7 +2,6 @@
 import { expect, test, vi } from 'vitest';
 import { ManagedSpace } from '../../../../src/api/store/device/managed-space.ts';
 import { generateKey, issueToken, type OpenOptions, type Store } from '../../../../src/index.ts';
-import { SharedNetwork } from '../../../../src/runtime/spaces/leaves/shared-network.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { holdersOf, openHiddenCluster } from '../../../support/features/spaces.ts';
 import { afterEachTidy, codeOf, later, openStore, temporaryDir, until } from '../../../support/stores.ts';
@@ -129,24 +128,6 @@ test('a device fetches a space again when it may read more of it', async () => {
   const second = await openDevice();
   await loads.until(2);
   expect(await jobsIn(second, [near])).toEqual(['Today']);
-});
-
-test('with a member that does not know the channel, the device loads all its spaces', async () => {
-  const { member, near, openDevice, jobsIn } = await setUp();
-  await write(member, near, 'Yesterday');
-  const channel = Reflect.get(SharedNetwork.prototype, 'channel');
-  const renamed = vi.spyOn(SharedNetwork.prototype, 'channel').mockImplementation(function (
-    this: SharedNetwork,
-    query,
-  ) {
-    return channel.call(this, query.replace('changes', 'unknown'));
-  });
-  later(() => renamed.mockRestore());
-  const loads = watchLoads();
-  const device = await openDevice();
-  await device.device.keepUpToDate([near]);
-  await loads.until(1);
-  expect(await jobsIn(device, [near])).toEqual(['Yesterday']);
 });
 
 test('an invalid list is refused, and leaves the earlier one', async () => {

@@ -117,18 +117,16 @@ test('the app is not asked about a space that the token covers, or for a token w
   expect(calls).toEqual([]);
 });
 
-test('an earlier release cannot take a right to some keys for one to all', () => {
+test('a right to some keys needs version 4 of the token, and a grant inside a space lists no spaces', () => {
   const spaces = [
     { name: 'a', mode: 'write', keys: ['ann/'] },
     { prefix: '', mode: 'read' },
   ] as const;
   for (const more of [{}, { claims: { role: 'guest' } }]) {
     const { claims, claimBytes } = parseToken(issueToken(key, { user: 'ann', spaces, ...more }));
-    // It refuses the token for its version, and a forwarded grant because that lists no space.
     expect([claimBytes[0], claims]).toMatchObject([4, { spaces, ...more }]);
     expect(grantIn(claims, 'a')).toMatchObject({ prefixes: [''], writable: ['ann/'] });
     expect(grantIn(claims, 'a')).not.toHaveProperty('spaces');
-    expect(grantIn(claims, 'b')?.spaces).toEqual([{ name: 'b', mode: 'read' }]);
   }
   expect(parseToken(issueToken(key, { user: 'ann', spacesMax: 7 }))).toMatchObject({
     claimBytes: expect.toSatisfy((bytes: Uint8Array) => bytes[0] === 2),

@@ -334,12 +334,10 @@ test('a member that says hello at once receives nothing but the request', async 
   const address = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   const leaf = await openLeaf({ address }, 'team:7', { token: undefined });
   await leaf.register('a').set(1);
-  expect(await refusalOf(leaf)).toBe('VersionMismatch');
-  await until(() => received.length > 0);
+  // The second request shows that the leaf has given up the first connection.
+  await until(() => received.length > 1);
   for (const bytes of received)
-    expect(bytes).toEqual(
-      encodeRequest({ name: 'team:7', cluster: null, linked: [], readsAccess: true, readsMembers: true }),
-    );
+    expect(bytes).toEqual(encodeRequest({ name: 'team:7', cluster: null, linked: [], readsMembers: true }));
 });
 
 test('a member closes a connection with an invalid request', async () => {

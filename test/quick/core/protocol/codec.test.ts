@@ -34,7 +34,7 @@ const entries = {
 /** One of every message there is: the record's keys are checked against the union by the compiler. */
 const messages: { readonly [K in Message['type']]: fc.Arbitrary<Extract<Message, { type: K }>> } = {
   hello: perhapsWith(
-    { readsGone: true as const },
+    { returns: true as const },
     {
       type: type('hello'),
       versionMin: count,

@@ -3,7 +3,6 @@ import { describe, expect, test } from 'vitest';
 import { deadlinePath } from '../../../../crdts/deadlines/deadline-path.ts';
 import { keyPrefix } from '../../../../crdts/encoding/path.ts';
 import { turnOn } from '../../../../crdts/types/toggle.ts';
-import { decodeFrame, encodeMessage } from '../../../../src/core/protocol/codec.ts';
 import type { PeerReport } from '../../../../src/core/protocol/terms.ts';
 import { HOUR_MS, Shifts } from '../../../support/replicas/shifts.ts';
 import type { WireNode } from '../../../support/replicas/wire.ts';
@@ -71,22 +70,6 @@ describe('the horizon', () => {
     shifts.next('b');
     shifts.next('b');
     expect(reportOf(shifts, 'b', 'a')).toMatchObject({ heardMs: wallMs + 10_000, seenAs: 'stopped' });
-  });
-
-  test('sights a member of an earlier release, and sends it nothing', () => {
-    const shifts = new Shifts('ab');
-    const { world } = shifts;
-    world.tap = ({ bytes, message }) => {
-      if (message?.type !== 'hello') return bytes;
-      const { readsHorizon: _, ...hello } = message;
-      return encodeMessage(hello, decodeFrame(bytes).number);
-    };
-    shifts.stop('ab');
-    world.sent.length = 0;
-    shifts.next('ab');
-    shifts.stop('a');
-    expect(world.sent.filter(({ message }) => message?.type === 'horizon')).toEqual([]);
-    expect(reportOf(shifts, 'b', 'a')).toMatchObject({ seenMs: world.now().wallMs, seenAs: 'stopped' });
   });
 
   test('costs an idle member one commit in ten minutes', () => {

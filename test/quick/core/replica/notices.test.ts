@@ -6,7 +6,7 @@ import { type Edit, Engine } from '../../../../crdts/engine/engine.ts';
 import { MemoryStore } from '../../../../crdts/ordered/memory.ts';
 import { endOfPrefix, keyPrefix, type Path, typed } from '../../../../crdts/encoding/path.ts';
 import { encodeValue, overwrite } from '../../../../crdts/types/register.ts';
-import { noticesOf, type RefusedBatch } from '../../../../src/core/cluster/notices.ts';
+import { idOf, noticesOf, type RefusedBatch } from '../../../../src/core/cluster/notices.ts';
 import { refusedAt } from '../../../../src/core/replica/outcomes/notice-reading.ts';
 import { RefusalInbox } from '../../../../src/core/replica/outcomes/refusal-inbox.ts';
 import { NOTE_MS } from '../../../../src/core/replica/rules/compensation/compensation-notes.ts';
@@ -40,19 +40,29 @@ class Member {
     return (this.notices = new Notices(parts, this.#count * 4_096));
   }
 
-  refuse(leaf: number, user: string, keepsRefusals = true): void {
+  /** Without `isWhole`, it stores the notice of a single record, as earlier releases did. */
+  refuse(leaf: number, user: string, isWhole = true): void {
     const n = ++this.wallMs;
     const path = typed(keyPrefix(`key ${n}`), 'register');
     const actor = actorFrom(new Uint8Array(8).fill(2));
     const added = [{ actor, n, time: n, kind: 'live', body: encodeValue(n), expires: 0 }] as const;
     const token = { id: `${leaf}`, user, mode: 'write', prefixes: [''], expiresMs: null } as const;
     const refusal = { path, key: 'a', reason: 'No.' };
-    this.notices.add(
-      { node: nodeOf(leaf), keepsRefusals },
-      [{ path, before: [], after: added, added }],
-      refusal,
-      token,
-    );
+    if (isWhole) return this.notices.add(nodeOf(leaf), [{ path, before: [], after: added, added }], refusal, token);
+    const notice = {
+      key: `key ${n}`,
+      fields: [],
+      type: 'register',
+      value: n,
+      reason: 'No.',
+      atMs: n,
+      batchSize: 1,
+      user,
+    };
+    const edit = overwrite(noticesOf(nodeOf(leaf)) + idOf(n, { actor, n }), encodeValue(notice), n + NOTE_MS);
+    this.engine.apply(edit, 1_000 * ++this.wallMs);
+    this.notices.changed(edit.path, this.engine.read(edit.path));
+    this.notices.sweep();
   }
 
   batchesFor(leaf: number): RefusedBatch[] {
@@ -95,12 +105,6 @@ test('the old notices of an absent leaf become one summary, which stays and coun
     ]);
     expect(batches[0]?.dots.dotCount).toBe(3 * turn);
   }
-});
-
-test('a leaf of an earlier release has at most 100 notices', () => {
-  const member = new Member(1_000);
-  for (let n = 0; n < 150; n++) member.refuse(0, 'ann', false);
-  expect(member.batchesFor(0)).toHaveLength(100);
 });
 
 test('a full device keeps the latest refusals, and counts the others', () => {

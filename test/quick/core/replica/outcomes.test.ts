@@ -10,7 +10,6 @@ import { takeBack } from '../../../../crdts/records/restore.ts';
 import { addToCounter } from '../../../../crdts/types/counter.ts';
 import { removeRecord, setRegister } from '../../../../crdts/types/register.ts';
 import type { Grant } from '../../../../src/core/cluster/grants.ts';
-import { decodeFrame, encodeMessage } from '../../../../src/core/protocol/codec.ts';
 import type { Level } from '../../../../src/core/protocol/terms.ts';
 import type { ReplicaOptions } from '../../../../src/core/replica/contract.ts';
 import { roleInNodeWith } from '../../../../src/core/replica/roles.ts';
@@ -21,7 +20,6 @@ import {
   RANGES_MAX,
 } from '../../../../src/core/replica/outcomes/stored-refusals.ts';
 import { WITHHELD, WITHHELD_END } from '../../../../src/core/replica/outcomes/withholding.ts';
-import { encodeClock } from '../../../../src/core/sync/clocks/wire-clock.ts';
 import { type Sent, type WireNode, World } from '../../../support/replicas/wire.ts';
 
 /** "second" is allowed only after "first", so it is refused if the leaf sends just the values that it still holds. */
@@ -265,22 +263,6 @@ describe('an outage changes no verdict, and the leaf knows which member it waits
     story.cut(link);
     story.meetOften(story.a);
     for (const node of story.nodes) expect([valuesOf(node, 'b/row'), valuesOf(node, 'b/1')]).toEqual([['second'], []]);
-  });
-
-  test('if its own member is of 0.2.0, and does not say that it waits', () => {
-    const story = new Story();
-    story.cut(story.between);
-    CAUSES['a refusal needs an event of that member']?.(story);
-    for (const value of ['first', 'second']) story.write(set('row', value));
-    story.tap = ({ bytes, message }) =>
-      message?.type === 'postponed'
-        ? encodeMessage({ ...message, type: 'unsettled', dots: encodeClock(new Clock()) }, decodeFrame(bytes).number)
-        : bytes;
-    story.connect(story.leaf, story.a);
-    story.run(90_000);
-    story.connect(story.a, story.b);
-    story.run(60_000);
-    expect([valuesOf(story.a, 'row'), story.leaf.count('upload: stalled')]).toEqual([['second'], 0]);
   });
 
   test('if that member is connected, but its messages are late', () => {

@@ -2,7 +2,6 @@
 import { describe, expect, test, vi } from 'vitest';
 import { Clock } from '../../../../crdts/causality/clock.ts';
 import type { Actor } from '../../../../crdts/causality/dot.ts';
-import { decodeFrame, encodeMessage } from '../../../../src/core/protocol/codec.ts';
 import { ClockLog } from '../../../../src/core/sync/clocks/clock-log.ts';
 import { PeerClock } from '../../../../src/core/sync/clocks/peer-clock.ts';
 import { Random } from '../../../../src/testing/kit/random.ts';
@@ -28,15 +27,6 @@ const traffic = ({ sent }: World, { name }: WireNode): string[] =>
 
 const statesOf = (world: World, { replica }: WireNode): string[] =>
   replica.status(world.now()).links.map(({ state }) => state);
-
-/** Makes both sides take the other for a build without `Hello.rests`. */
-function asOldBuilds(world: World): void {
-  world.tap = ({ bytes, message }) => {
-    if (message?.type !== 'hello') return bytes;
-    const { rests: _, ...hello } = message;
-    return encodeMessage(hello, decodeFrame(bytes).number);
-  };
-}
 
 describe('a parked link', () => {
   test('costs no work and no bytes for writes to other keys, and both sides report it as in sync', () => {
@@ -112,9 +102,8 @@ describe('a parked link', () => {
     expect(leaves[0]?.replica.engine.clock.equals(member.replica.engine.clock)).toBe(true);
   });
 
-  test.each(['new', 'old'])('serves a session whose writes reach the member 20 s later (%s builds)', (build) => {
+  test('serves a session whose writes reach the member 20 s later', () => {
     const world = new World();
-    if (build === 'old') asOldBuilds(world);
     const [member, other] = [world.node('member'), world.node('other')];
     const leaf = world.node('leaf', { role: 'leaf', interests: ['a/'] });
     const link = world.connect(member, other);
@@ -153,17 +142,6 @@ describe('heartbeats on a link with a leaf', () => {
     const { world, member } = audience(['a/']);
     world.run(100_000);
     expect([beatsOf(world), member.closed]).toEqual([8, []]);
-  });
-
-  test('are sent every second if the peer does not support idle heartbeats', () => {
-    const world = new World();
-    asOldBuilds(world);
-    const member = world.node('member');
-    world.connect(world.node('leaf', { role: 'leaf' }), member);
-    world.run(40_000);
-    expect(beatsOf(world)).toBeGreaterThan(70);
-    expect(world.sent.filter(({ message }) => message?.type === 'beat' && 'restMs' in message)).toEqual([]);
-    expect(member.closed).toEqual([]);
   });
 
   test.each([

@@ -60,7 +60,7 @@ describe('an overwritten value does not return after the member has refused the 
     batch(world, leaf, ['k', 'first']);
     batch(world, leaf, ['k', 'bad']);
     const link = world.connect(leaf, member);
-    // The leaf takes the member for one of an earlier release. An empty question replaces its `complete`.
+    // The leaf takes the member for one that takes no uploads. An empty question replaces its `complete`.
     world.tap = ({ from, bytes, message }) => {
       if (from === 'leaf' && message?.type === 'complete') {
         const question = {

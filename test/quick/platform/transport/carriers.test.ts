@@ -55,7 +55,7 @@ test('a failure reaches every space, and the next dial opens a new carrier', asy
   network.cut();
   for (const channel of lost) await channel.until(({ closes }) => closes[0]?.code === 'Lost');
   const channel = await open();
-  // An older member greets.
+  // A carrier has no messages of its own.
   accepted[1]?.send('hello');
-  await channel.until(({ closes }) => closes[0]?.code === 'VersionMismatch');
+  await channel.until(({ closes }) => closes[0]?.code === 'Lost');
 });

@@ -24,7 +24,7 @@ import type { Value } from '../../../../../crdts/encoding/value.ts';
 
 const COMPENSATING_VALUES: Path = `${SYSTEM}e`;
 const SEGMENTS: Path = `${SYSTEM}E`;
-/** Inside `SEGMENTS`, so that members of earlier releases also remove the expired ones. */
+/** Inside `SEGMENTS`, where members remove the expired ones. */
 const BLIND_REFUSALS: Path = `${SEGMENTS}w`;
 
 /** A delete that is concurrent with a refusal is recognised if it reaches a member within this time. */

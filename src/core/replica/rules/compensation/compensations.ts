@@ -93,7 +93,7 @@ export class Compensations {
     const token = link.rights?.grant ?? null;
     const leaf = link.info as PeerInfo;
     this.#parts.barriers.refused(leaf.node, changes);
-    this.#notices.add(leaf, changes, refusal, token);
+    this.#notices.add(leaf.node, changes, refusal, token);
     const { key, reason } = refusal;
     const { node, deviceName } = link.info ?? {};
     this.#core.log('debug', 'a write was refused', { node, deviceName, token: token?.id, key, reason });

@@ -8,8 +8,6 @@
  * While too many are in transit, further refusals are postponed. Only the notices of absent leaves can reach the total
  * limit, which users share (fair-share.ts), or grow old. They are then replaced by one *summary* per leaf, which
  * says how much is missing. Like the leaf's entry in the clock, it stays.
- *
- * record-notices.ts serves the leaves that keep no copy.
  */
 import { type Clock, clockOf } from '../../../../../crdts/causality/clock.ts';
 import { crc32 } from '../../../../../crdts/encoding/crc32.ts';
@@ -39,7 +37,6 @@ import {
 import type { Link } from '../../../sync/link.ts';
 import { noticeAt, noticeIn, outlineOf, refusedAt } from '../../outcomes/notice-reading.ts';
 import { NOTE_MS, type Write } from '../compensation/compensation-notes.ts';
-import { reportedChanges, surplusOf, writeRecordNotice } from './record-notices.ts';
 import type { Features } from '../validation/features.ts';
 import { type Change, type Refusal, writesOf } from '../validation/rule.ts';
 
@@ -87,7 +84,7 @@ export class Notices {
 
   /** Whether there is room for another notice to the link's leaf. */
   hasRoom(link: Link): boolean {
-    if (link.info?.keepsRefusals !== true) return true;
+    if (link.info === null) return true;
     const { node } = link.info;
     const isFull = (): boolean => {
       const bytes = this.#mailboxes.get(node)?.bytes ?? 0;
@@ -99,32 +96,16 @@ export class Notices {
     return !isFull();
   }
 
-  /** Writes the notice of a refused batch. A leaf without `keepsRefusals` gets one per record (record-notices.ts). */
-  add(
-    leaf: { node: string; keepsRefusals: boolean },
-    changes: readonly Change[],
-    refusal: Refusal,
-    token: Grant | null,
-  ): void {
-    const mailboxes = this.#mailboxes;
-    const batchRefusal = { reason: refusal.reason, atMs: this.#parts.wallMs(), batchSize: changes.length };
-    const user = userOf(token);
-    if (leaf.keepsRefusals) {
-      const records = recordsOf(
-        changes.filter(({ path }) => this.#parts.features.isListedInNotice(path)),
-        batchRefusal.atMs,
-      );
-      const dots = clockOf(changes.flatMap(({ added }) => added));
-      const { lacksRow } = refusal;
-      if (records.length > 0)
-        this.#put(leaf.node, { ...batchRefusal, lacksRow, batchCount: 1, missingCount: 0, dots, records }, user);
-    } else {
-      const { write } = this.#parts;
-      for (const change of reportedChanges(changes, refusal))
-        for (const record of recordsOf([change], batchRefusal.atMs))
-          writeRecordNotice(write, leaf.node, record, { ...batchRefusal, user });
-      for (const path of surplusOf(mailboxes.get(leaf.node)?.notices.keys() ?? [])) this.#remove(path);
-    }
+  /** Writes the notice of a batch that the leaf `node` has sent. */
+  add(node: string, changes: readonly Change[], { reason, lacksRow }: Refusal, token: Grant | null): void {
+    // The index must exist before the write, so that the notice counts towards the limits.
+    void this.#mailboxes;
+    const atMs = this.#parts.wallMs();
+    const listed = changes.filter(({ path }) => this.#parts.features.isListedInNotice(path));
+    const records = recordsOf(listed, atMs);
+    const dots = clockOf(changes.flatMap(({ added }) => added));
+    const batch = { reason, atMs, batchSize: changes.length, lacksRow, batchCount: 1, missingCount: 0, dots, records };
+    if (records.length > 0) this.#put(node, batch, userOf(token));
     this.#fairShare.trim();
   }
 
@@ -136,8 +117,7 @@ export class Notices {
     const bytes = encodeBatch(batch);
     const { reason, atMs, batchSize } = batch;
     const [{ id, key, fields, type }] = batch.records as [RefusedRecord];
-    // These field names are stored (`StoredNotice`). Readers of earlier releases ignore `part`, and see the batch's
-    // first record without its value.
+    // These field names are stored (`StoredNotice`). They describe the batch's first record, in case other parts are lost.
     const notice = { key, fields, type, isTooLarge: true, reason, atMs, batchSize, ...(user && { user }) } as const;
     const start = `${noticesOf(node)}${id}-${digits(crc32(bytes), 8)}`;
     for (const [i, path] of partPaths(start, Math.ceil(bytes.length / PART_BYTES)).entries()) {
@@ -170,7 +150,6 @@ export class Notices {
    * written after its compensating writes, so the leaf waits for those too.
    */
   announce(link: Link, entries: readonly Dot[]): void {
-    if (link.info?.keepsRefusals !== true) return;
     const dots = clockOf(entries);
     for (const actor of [...dots.actors()]) {
       const last = dots.max(actor);
@@ -197,9 +176,7 @@ export class Notices {
   /** Removes the notices whose dots are in the leaf's clock. The parts of one batch are removed together. */
   #removeDelivered(node: string, stopsAtUndelivered = false): void {
     // The clock of a parked link is out of date, unless its leaf has every record (`isSettled`).
-    const link = this.#parts
-      .linksTo(node)
-      .find((each) => each.isReady && each.info?.keepsRefusals === true && (each.parking === null || each.isSettled));
+    const link = this.#parts.linksTo(node).find((each) => each.isReady && (each.parking === null || each.isSettled));
     const notices = this.#mailboxes.get(node)?.notices;
     if (link === undefined || notices === undefined) return;
     const isDelivered = (path: Path): boolean => {
@@ -218,7 +195,7 @@ export class Notices {
 
   /**
    * Gives up a notice that is not delivered. It and the other batches of its leaf are replaced by one summary. The
-   * notice of a single record (record-notices.ts) is only removed.
+   * notice of a single record, which an earlier release may have stored, is only removed.
    */
   #giveUp(path: Path): void {
     if (partsAt(path) === null) return this.#remove(path);

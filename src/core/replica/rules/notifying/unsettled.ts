@@ -123,7 +123,7 @@ export class Unsettled {
   }
 
   #sendUnsettled(link: Link): void {
-    if (link.info?.keepsRefusals !== true) return;
+    if (link.info?.role !== 'leaf') return;
     const dots = encodeClock(this.#leaves.get(link.info.node)?.dots ?? new Clock());
     link.send({ type: 'unsettled', dots }, this.#core.batch());
   }

@@ -1,7 +1,6 @@
 /**
- * Finds the batches among the records of a leaf's pushes and rounds, which come in any order. Leaves of earlier
- * releases send their writes this way, and so does a leaf that has lost their history
- * (src/core/sync/upload/history.ts).
+ * Finds the batches among the records of a leaf's pushes and rounds, which come in any order. A leaf sends its writes this way
+ * if it has no history of them (src/core/sync/upload/history.ts).
  *
  * ⚑ refusal-whole: a batch is accepted or refused whole.
  *

@@ -17,7 +17,7 @@ import { type Digest, DIGEST_BYTES, type Digests } from './digests.ts';
 import type { Write } from '../compensation/compensation-notes.ts';
 
 /**
- * Inside `MOVE_NOTES` (src/core/replica/data/expiry.ts), so that members of earlier releases also remove the expired
+ * Inside `MOVE_NOTES` (src/core/replica/data/expiry.ts), where members remove the expired
  * ones.
  */
 export const DELETE_NOTES: Path = `${SYSTEM}vd`;
