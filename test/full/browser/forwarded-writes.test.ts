@@ -4,10 +4,11 @@ import fc from 'fast-check';
 import { describe, expect, test, vi } from 'vitest';
 import type { Engine } from '../../../crdts/engine/engine.ts';
 import type { Entry } from '../../../crdts/records/record.ts';
+import { addToCounter } from '../../../crdts/types/counter.ts';
 import { setRegister } from '../../../crdts/types/register.ts';
 import { undoHistory } from '../../../src/app/live/index.ts';
 import { hostOf } from '../../../crdts/handles/host-owner.ts';
-import { withheldWrites } from '../../../src/app/accounts/index.ts';
+import { refusedWrites, withheldWrites } from '../../../src/app/accounts/index.ts';
 import { open } from '../../../src/browser/open.ts';
 import { Election } from '../../../src/browser/tabs/election.ts';
 import { nameInSpace } from '../../../src/browser/spaces/space-names.ts';
@@ -441,6 +442,25 @@ test('a forwarded write of an earlier release replaces what the leader has, and 
   const { actor, n } = entryOf(leader, 'first');
   for (const answer of answers) expect(answer).toMatchObject({ dots: [{ actor, n }] });
   expect(leader.register('first').conflicts()).toEqual([1]);
+});
+
+test('an undo that a tab of 0.2.0 has forwarded is refused with the addition that its note names', async () => {
+  const { name, leader, member } = await setUp();
+  await leader.counter('total').add(10);
+  await leader.synced();
+  const answers: Done[] = [];
+  const channel = tabChannel(name, (message) => message.type === 'done' && answers.push(...message.done));
+  later(() => channel.close());
+  const additionOf = (number: number, amount: number): ForwardedWrite => {
+    const what = [intentOf(addToCounter(recordOf(leader, 'total')[0], amount))];
+    return { number, what, w: undefined, timeoutMs: undefined, operationId: undefined };
+  };
+  const undo = { ...additionOf(2, -490), note: { runs: 2, reverted: [1], additions: [], resets: [] } };
+  channel.send({ type: 'write', tab: 'oldtab', orders: [additionOf(1, 490), undo] });
+  await until(() => answers.length === 2);
+  await leader.synced();
+  expect(refusedWrites(leader).get()).not.toEqual([]);
+  expect([leader.counter('total').get(), member.counter('total').get()]).toEqual([10, 10]);
 });
 
 test('the store keeps only the results that a tab may still ask for', async () => {

@@ -71,8 +71,8 @@ const DONE = { done: true, value: undefined } as const;
  * if the store fails.
  */
 export class Watch extends Opaque implements AsyncIterableIterator<WatchItem, undefined> {
-  /** Internal: the prefixes of the keys that the reader may have. */
-  held: Prefixes;
+  /** The prefixes of the keys that the reader may have. */
+  #held: Prefixes;
   readonly #prefix: string;
   readonly #host: WatchHost;
   readonly #feed: Feed;
@@ -95,7 +95,7 @@ export class Watch extends Opaque implements AsyncIterableIterator<WatchItem, un
     check('since', since, since === undefined || typeof since === 'string', 'the clock of a watch item');
     check('bufferMax', bufferMax, isCount(bufferMax, 1, WATCH_BUFFER_MAX), 'an integer from 1 to 1,000,000');
     check('signal', signal, signal === undefined || signal instanceof AbortSignal, 'an AbortSignal');
-    this.held = [(this.#prefix = prefix)];
+    this.#held = [(this.#prefix = prefix)];
     this.#host = host;
     this.#signal = signal;
     const cursor = since === undefined || since === 'start' ? undefined : cursorOf(since, host.tag);
@@ -169,9 +169,9 @@ export class Watch extends Opaque implements AsyncIterableIterator<WatchItem, un
 
   /** Internal: the store has keys only under `held`. An eviction is no delete, so a listing reports it. */
   holds(held: Prefixes, mayList = true): void {
-    const before = this.held;
-    this.held = bothOf(held, [this.#prefix]);
-    if (!mayList || holdsAll(this.held, before)) return;
+    const before = this.#held;
+    this.#held = bothOf(held, [this.#prefix]);
+    if (!mayList || holdsAll(this.#held, before)) return;
     this.#feed.list();
     this.#read();
   }

@@ -153,10 +153,11 @@ describe.skipIf(command === undefined || !hasRelease(PREVIOUS))(`beside ${PREVIO
     await old.evaluate(async () => void (await space.counter('n').add(1)));
     const current = await tabs.visit('current');
     await eventually(async () => expect(await updateIn(old)).toEqual(RELOAD));
-    const errors = await old.evaluate(() =>
-      Promise.all([store.pauseSync(), store.device.list()].map((call) => call.catch(({ code }) => code))),
-    );
-    expect(errors).toEqual(['VersionMismatch', 'VersionMismatch']);
+    const errors = await old.evaluate(() => {
+      const calls = [store.synced(), store.device.saved(), store.pauseSync()];
+      return Promise.all(calls.map((call) => call.catch(({ code }) => code)));
+    });
+    expect(errors).toEqual(['VersionMismatch', 'VersionMismatch', 'VersionMismatch']);
 
     await old.evaluate(() => {
       for (const each of [store, space]) void each.counter('n').add(10);
@@ -186,6 +187,7 @@ describe.skipIf(command === undefined || !hasRelease(PREVIOUS))(`beside ${PREVIO
     for (const tab of [old, current]) await incrementIn(tab);
     await expectCount(2, old, current);
     expect(await updateIn(old)).toEqual(RELOAD);
+    expect(await old.evaluate(() => store.destroy().catch(({ code }) => code))).toBe('VersionMismatch');
   });
 
   test('a write that an older tab leaves while the leader hangs counts once', async () => {
