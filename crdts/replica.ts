@@ -118,7 +118,7 @@ export class Replica extends Handles<void> {
     if (!mine.clock.contains(known) || (held !== null && this.#isHeldOutside(advertised, known, records))) {
       throw new HearsayError('ChangesOutOfOrder', 'Changes are out of order. Retry with the current clock.');
     }
-    for (const { entries } of records) for (const { time } of entries) this.#time.observe(time, this.host.nowMs());
+    for (const { entries } of records) for (const { time } of entries) this.#time.observe(time, this.spaceHost.nowMs());
     mine.merge(records, advertised);
     if (held !== null) mine.removeDead(known, held);
     mine.raiseWatermarks(watermarks);

@@ -104,7 +104,9 @@ const messageOf = (error: unknown): string => (error instanceof Error ? error.me
 const needsTool = (error: unknown): boolean =>
   error instanceof SyntaxError || BUNDLER_CODES.includes(Object(error).code as string);
 
-const isRule = (rule: unknown): rule is AnyRule => typeof rule === 'function' || 'judgeBatch' in Object(rule);
+/** `open` refuses a rule from a copy of hearsay that does not fit. That of 0.6.0 has `judgeBatch`, and no number. */
+const isRule = (rule: unknown): rule is AnyRule =>
+  typeof rule === 'function' || Symbol.for('hearsay.interface') in Object(rule) || 'judgeBatch' in Object(rule);
 
 /** A module that was compiled to CommonJS has all its exports in the default one. */
 function defaultOf({ default: exported }: Exports): unknown {

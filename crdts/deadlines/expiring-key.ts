@@ -16,7 +16,7 @@ import { turnOn } from '../types/toggle.ts';
  * Stocks can only be read through it.
  */
 export class ExpiringKey<W> extends Place<W> {
-  declare protected readonly host: DeadlineHost<W>;
+  declare protected readonly spaceHost: DeadlineHost<W>;
 
   /** Internal: use `expiringKey`. */
   constructor(host: Host<W>, prefix: Path) {
@@ -28,8 +28,11 @@ export class ExpiringKey<W> extends Place<W> {
    * register counts too.
    */
   ttlMs(): number | undefined {
-    const nowMs = this.host.nowMs();
-    const times = [this.host.deadline?.atMs ?? 0, expiryOf(this.host.entries(typed(this.prefix, 'register')))];
+    const nowMs = this.spaceHost.nowMs();
+    const times = [
+      this.spaceHost.deadline?.atMs ?? 0,
+      expiryOf(this.spaceHost.entries(typed(this.prefix, 'register'))),
+    ];
     const coming = times.filter((atMs) => atMs > nowMs);
     return coming.length > 0 && this.has() ? Math.min(...coming) - nowMs : undefined;
   }
@@ -39,22 +42,22 @@ export class ExpiringKey<W> extends Place<W> {
    * deadlines, the latest wins. Throws `InvalidTtl`, `ClockWrong`, `PathTooLong`.
    */
   expire(ttlMs: number): W {
-    const atMs = expiryAt(this.host, { ttlMs });
+    const atMs = expiryAt(this.spaceHost, { ttlMs });
     if (atMs === 0) throw new HearsayError('InvalidTtl', 'expire needs a number of milliseconds.');
-    return this.host.write(this.has() ? this.#editsToEndAt(atMs) : []);
+    return this.spaceHost.write(this.has() ? this.#editsToEndAt(atMs) : []);
   }
 
   /** Removes the deadline, if there is one. That wins over a concurrent `expire`. */
   persist(): W {
-    return this.host.write(this.ttlMs() === undefined ? [] : this.#editsToEndAt(0));
+    return this.spaceHost.write(this.ttlMs() === undefined ? [] : this.#editsToEndAt(0));
   }
 
   /** The deadline takes the place of the register's own time to live. That copy of the value loses against any concurrent write. */
   #editsToEndAt(atMs: number): Edit[] {
     const flag = turnOn(checkedPath(deadlinePath(this.prefix)), atMs);
     const register = typed(this.prefix, 'register');
-    const entries = this.host.entries(register);
-    const [winner] = expiryOf(entries) === 0 ? [] : rivals(entries, this.host.nowMs());
+    const entries = this.spaceHost.entries(register);
+    const [winner] = expiryOf(entries) === 0 ? [] : rivals(entries, this.spaceHost.nowMs());
     if (winner === undefined) return [flag];
     return [restoreValue(register, { ...winner, body: Uint8Array.from(winner.body), expires: 0 }), flag];
   }

@@ -544,7 +544,7 @@ export type ErrorCode =
   | 'KeyRequired'
   /** This node has a cluster key and the peer has none. Remedy: Start the peer with the key. */
   | 'KeyUnexpected'
-  /** A node, a tab or an app is too old. Remedy: Upgrade the older node, update the app, or reload all tabs. */
+  /** A node, a tab, an app or its copy of hearsay is too old. Remedy: Upgrade the older node, update the app, or reload all tabs. */
   | 'VersionMismatch'
   /** The handshake timed out. Remedy: Check the network if it persists. */
   | 'HandshakeTimeout'

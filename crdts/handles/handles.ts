@@ -64,22 +64,22 @@ function isOffWinning<W>(host: Host<W>, options?: BiasOption): boolean {
 
 /** Base class of the handles: a host and the path of one typed value in it. */
 class Handle<W> extends Opaque {
-  protected readonly host: Host<W>;
+  protected readonly spaceHost: Host<W>;
   /** Internal. */
   readonly path: Path;
 
   constructor(host: Host<W>, path: Path) {
     super();
-    this.host = host;
+    this.spaceHost = host;
     this.path = path;
   }
 
   protected read<Result>(read: (entries: readonly Entry[], nowMs: number) => Result): Result {
-    return readRecord(this.host, this.path, read);
+    return readRecord(this.spaceHost, this.path, read);
   }
 
   protected write(edit: Edit): W {
-    return this.host.write([edit]);
+    return this.spaceHost.write([edit]);
   }
 }
 
@@ -109,7 +109,7 @@ export class RegisterHandle<W, T extends Storable<T> = Value> extends Handle<W> 
    * (over 32 levels), `ValueTooLarge` (over 1 MiB) or `InvalidTtl`.
    */
   set(value: T, options?: TtlOption): W {
-    return this.write(setRegister(this.path, value, expiryAt(this.host, options)));
+    return this.write(setRegister(this.path, value, expiryAt(this.spaceHost, options)));
   }
 
   /** Removes the values that this replica has seen. A concurrent `set` survives. */
@@ -161,7 +161,7 @@ export class FlagHandle<W> extends Handle<W> {
 
   /** Turns the flag on. With `ttlMs`, it turns off again after that time. Throws `InvalidTtl`. */
   enable(options?: TtlOption): W {
-    return this.write(turnOn(this.path, expiryAt(this.host, options)));
+    return this.write(turnOn(this.path, expiryAt(this.spaceHost, options)));
   }
 
   /** Turns the flag off. */
@@ -181,7 +181,7 @@ export class SetHandle<W, T extends Storable<T> = Value> extends Handle<W> {
    * but 1 does not equal 1n.
    */
   has(element: T): boolean {
-    return isOn(this.host.entries(elementPath(this.path, element)), this.host.nowMs());
+    return isOn(this.spaceHost.entries(elementPath(this.path, element)), this.spaceHost.nowMs());
   }
 
   /**
@@ -190,7 +190,7 @@ export class SetHandle<W, T extends Storable<T> = Value> extends Handle<W> {
    * `InvalidTtl`.
    */
   add(element: T, options?: TtlOption): W {
-    return this.write(turnOn(elementPath(this.path, element), expiryAt(this.host, options)));
+    return this.write(turnOn(elementPath(this.path, element), expiryAt(this.spaceHost, options)));
   }
 
   /** Removes `element`. A concurrent `add` survives, unless the set was created with `{ wins: 'off' }`. */
@@ -200,7 +200,7 @@ export class SetHandle<W, T extends Storable<T> = Value> extends Handle<W> {
 
   /** Removes every element that this replica has seen. */
   clear(): W {
-    return removeUnder(this.host, this.path);
+    return removeUnder(this.spaceHost, this.path);
   }
 
   /**
@@ -224,7 +224,7 @@ export class SetHandle<W, T extends Storable<T> = Value> extends Handle<W> {
 
   #paths(options?: ScanOptions<T>): Iterable<readonly [Path, unknown]> {
     return groupsIn(
-      this.host,
+      this.spaceHost,
       this.path,
       ({ length }) => length,
       options,
@@ -238,18 +238,18 @@ export class SetHandle<W, T extends Storable<T> = Value> extends Handle<W> {
  * once, and they are independent: writing the counter does not affect the register.
  */
 export class Place<W> extends Opaque {
-  protected readonly host: Host<W>;
+  protected readonly spaceHost: Host<W>;
   protected readonly prefix: Path;
 
   constructor(host: Host<W>, prefix: Path) {
     super();
-    this.host = host;
+    this.spaceHost = host;
     this.prefix = prefix;
   }
 
   /** Internal: for code that works on records, such as the HTTP API. */
   static hostOf<W>(place: Place<W>): Host<W> {
-    return place.host;
+    return place.spaceHost;
   }
 
   /** Internal: the start of the paths at a place. */
@@ -259,43 +259,46 @@ export class Place<W> extends Opaque {
 
   /** Returns the register at this place. */
   register<T extends Storable<T> = Value>(): RegisterHandle<W, T> {
-    return new RegisterHandle(this.host, typed(this.prefix, 'register'));
+    return new RegisterHandle(this.spaceHost, typed(this.prefix, 'register'));
   }
 
   /** Returns the counter at this place. */
   counter(): CounterHandle<W> {
-    return new CounterHandle(this.host, typed(this.prefix, 'counter'));
+    return new CounterHandle(this.spaceHost, typed(this.prefix, 'counter'));
   }
 
   /** Returns the stock at this place. A stock is stored in the map at the same place. */
   stock(): StockHandle<W> {
-    return new StockHandle(this.host, typed(this.prefix, 'map'));
+    return new StockHandle(this.spaceHost, typed(this.prefix, 'map'));
   }
 
   /** Returns the flag at this place. `options.wins` selects the enable-wins (default) or the disable-wins flag. */
   flag(options?: BiasOption): FlagHandle<W> {
     return new FlagHandle(
-      this.host,
-      typed(this.prefix, isOffWinning(this.host, options) ? 'flag-disable-wins' : 'flag'),
+      this.spaceHost,
+      typed(this.prefix, isOffWinning(this.spaceHost, options) ? 'flag-disable-wins' : 'flag'),
     );
   }
 
   /** Returns the set at this place. `options.wins` selects the add-wins (default) or the remove-wins set. */
   set<T extends Storable<T> = Value>(options?: BiasOption): SetHandle<W, T> {
-    return new SetHandle(this.host, typed(this.prefix, isOffWinning(this.host, options) ? 'set-remove-wins' : 'set'));
+    return new SetHandle(
+      this.spaceHost,
+      typed(this.prefix, isOffWinning(this.spaceHost, options) ? 'set-remove-wins' : 'set'),
+    );
   }
 
   /** Returns the map at this place. */
   map(): MapHandle<W> {
-    return new MapHandle(this.host, typed(this.prefix, 'map'));
+    return new MapHandle(this.spaceHost, typed(this.prefix, 'map'));
   }
 
   /** Returns the list at this place. A list is stored in the map at the same place, one field per item. */
   list<T extends Storable<T> = Value>(): List<W, T> {
     const list: List<W, T> = new ListHandle(
-      this.host,
+      this.spaceHost,
       typed(this.prefix, 'map'),
-      (prefix, id) => new ListItem<W, T>(this.host, prefix, id, () => list.remove(id)),
+      (prefix, id) => new ListItem<W, T>(this.spaceHost, prefix, id, () => list.remove(id)),
     );
     return list;
   }
@@ -303,8 +306,8 @@ export class Place<W> extends Opaque {
   /** Iterates over the contents of this place: one entry for each type that holds data. */
   *things(): Generator<Thing> {
     const { length } = this.prefix;
-    for (const [path, entries] of groupsIn(this.host, this.prefix, () => length + 1))
-      yield thingAt(this.host, path, entries);
+    for (const [path, entries] of groupsIn(this.spaceHost, this.prefix, () => length + 1))
+      yield thingAt(this.spaceHost, path, entries);
   }
 
   /** Returns true if this place holds data of any type. */
@@ -317,7 +320,7 @@ export class Place<W> extends Opaque {
    * existing elements and flags that use `{ wins: 'off' }`.
    */
   delete(): W {
-    return removeUnder(this.host, this.prefix);
+    return removeUnder(this.spaceHost, this.prefix);
   }
 }
 
@@ -344,7 +347,7 @@ export class ListItem<W, T extends Storable<T> = Value> extends Place<W> impleme
       const advice = 'replace it with list.set(index, value), or create items with list.add().map().';
       throw new HearsayError('TypeMismatch', `${text}: ${advice}`, { id: this.id });
     };
-    return new MapHandle(guarded(this.host, check), typed(this.prefix, 'map'));
+    return new MapHandle(guarded(this.spaceHost, check), typed(this.prefix, 'map'));
   }
 
   /** Removes the item from the list. Concurrent writes to the item survive. */
@@ -382,7 +385,7 @@ export type List<W, T extends Storable<T> = Value> = ListHandle<W, T, ListItem<W
 export class MapHandle<W> extends Handle<W> {
   /** Returns a field, which can be used as any type: `map.field('tags').set().add('x')`. */
   field(name: string): Place<W> {
-    return new Place(this.host, fieldPrefix(this.path, name));
+    return new Place(this.spaceHost, fieldPrefix(this.path, name));
   }
 
   /** Sets the register in a field. Shorthand for `field(name).register().set(value)`. */
@@ -407,7 +410,7 @@ export class MapHandle<W> extends Handle<W> {
 
   /** Removes the data that this replica has seen in all fields. */
   clear(): W {
-    return removeUnder(this.host, this.path);
+    return removeUnder(this.spaceHost, this.path);
   }
 
   /**
@@ -415,7 +418,7 @@ export class MapHandle<W> extends Handle<W> {
    * write while iterating.
    */
   *keys(options?: ScanOptions): Generator<string> {
-    yield* namesIn(this.host, this.path, this.path, options);
+    yield* namesIn(this.spaceHost, this.path, this.path, options);
   }
 
   /**
@@ -424,7 +427,7 @@ export class MapHandle<W> extends Handle<W> {
    * (type)`.
    */
   toObject(): { [name: string]: Value } {
-    return Object.fromEntries(fieldsIn(this.host, this.path));
+    return Object.fromEntries(fieldsIn(this.spaceHost, this.path));
   }
 }
 
@@ -501,7 +504,7 @@ export class Handles<W, H extends Host<W> = Host<W>> extends HostOwner<H> {
    * 1,000 bytes.
    */
   key(key: string): Place<W> {
-    return new Place(this.host, keyPrefix(key));
+    return new Place(this.spaceHost, keyPrefix(key));
   }
 
   /** Returns the register under `key`: one value, where the last writer wins. `T` is not checked at run time. */
@@ -560,7 +563,7 @@ export class Handles<W, H extends Host<W> = Host<W>> extends HostOwner<H> {
    * is safe to write while iterating.
    */
   *keys(prefix = '', options?: ScanOptions): Generator<string> {
-    yield* namesIn(this.host, '', keysPrefix(prefix), options);
+    yield* namesIn(this.spaceHost, '', keysPrefix(prefix), options);
   }
 
   /**
@@ -568,7 +571,7 @@ export class Handles<W, H extends Host<W> = Host<W>> extends HostOwner<H> {
    * counts keys, not items. It is safe to write while iterating.
    */
   *scan(prefix = '', { after, limit = Infinity, reverse }: ScanOptions = {}): Generator<ScanItem> {
-    const { host } = this;
+    const host = this.spaceHost;
     const thingsOf = (key: string): ScanItem[] => Array.from(this.key(key).things(), (thing) => ({ key, ...thing }));
     // A key's types are listed in ascending order in both directions, so only a forward scan can read them in the same pass as the keys.
     if (reverse) for (const key of this.keys(prefix, { after, limit, reverse })) yield* thingsOf(key);

@@ -6,15 +6,22 @@
  * entry point may get a store from another copy of hearsay.
  */
 import { Opaque } from './opaque.ts';
+import { checkNumber, hasNumber } from './interface-number.ts';
 
 export class HostOwner<H> extends Opaque {
-  protected readonly host: H;
+  protected readonly spaceHost: H;
 
   constructor(host: H) {
     super();
-    this.host = host;
+    this.spaceHost = host;
   }
 }
 
 // The brackets allow access to a protected field, and the compiler still checks its name and type.
-export const hostOf = <H>(owner: HostOwner<H>): H => owner['host'];
+export const hostOf = <H>(owner: HostOwner<H>): H => owner['spaceHost'];
+
+/** Throws `VersionMismatch` for a store or handle from a copy of hearsay with another interface. Anything else passes. */
+export function checkCopyOf(owner: unknown): void {
+  const object = Object(owner) as { readonly host?: { readonly entries?: unknown } };
+  if (hasNumber(object) || typeof object.host?.entries === 'function') checkNumber(object, 'The store');
+}

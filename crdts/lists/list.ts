@@ -36,6 +36,7 @@ import { isPosition, type Positions } from './positions.ts';
 import type { Edit } from '../records/records.ts';
 import { removeRecord, setRegister } from '../types/register.ts';
 import type { Storable, Value } from '../encoding/value.ts';
+import { Opaque } from '../handles/opaque.ts';
 
 /**
  * A position may use half of the path length that the list's path leaves, and at least this many characters. The other
@@ -72,8 +73,8 @@ type Gap = readonly [left: string | null, right: string | null];
  * An ordered list. Sequences of items that replicas insert concurrently at the same point do not interleave. An index
  * refers to the list as this replica currently sees it. To refer to an item across changes, use its id.
  */
-export class ListHandle<W, T extends Storable<T>, Item extends ItemLike<T>> {
-  protected readonly host: Host<W>;
+export class ListHandle<W, T extends Storable<T>, Item extends ItemLike<T>> extends Opaque {
+  protected readonly spaceHost: Host<W>;
   /** Internal: the path of the map that stores the list. */
   readonly path: Path;
   readonly #order: ListOrder;
@@ -81,7 +82,8 @@ export class ListHandle<W, T extends Storable<T>, Item extends ItemLike<T>> {
 
   /** Internal: use `list`. */
   constructor(host: Host<W>, path: Path, itemAt: (prefix: Path, id: string) => Item) {
-    this.host = host;
+    super();
+    this.spaceHost = host;
     this.path = path;
     this.#order = new ListOrder(host, path);
     this.#itemAt = itemAt;
@@ -190,21 +192,21 @@ export class ListHandle<W, T extends Storable<T>, Item extends ItemLike<T>> {
     const { id, moves } = this.#new(
       after === undefined ? this.#end() : this.#gapBehind(after === null ? null : this.#placeOf(after)),
     );
-    if (moves.length > 0) this.host.write(moves);
+    if (moves.length > 0) this.spaceHost.write(moves);
     return this.item(id);
   }
 
   #put(gap: Gap, value: T, options?: TtlOption): W {
     const { id, moves } = this.#new(gap);
-    return this.host.write([...moves, this.#valueAt(id, value, options)]);
+    return this.spaceHost.write([...moves, this.#valueAt(id, value, options)]);
   }
 
   #valueAt(id: string, value: T, options?: TtlOption): Edit {
-    return setRegister(registerIn(this.path, ITEM + id), value, expiryAt(this.host, options));
+    return setRegister(registerIn(this.path, ITEM + id), value, expiryAt(this.spaceHost, options));
   }
 
   get #positions(): Positions {
-    const { positions } = this.host;
+    const { positions } = this.spaceHost;
     if (positions === undefined) throw new HearsayError('StorageReadOnly', 'This list is read-only.', {});
     return positions;
   }
@@ -286,7 +288,7 @@ export class ListHandle<W, T extends Storable<T>, Item extends ItemLike<T>> {
    * `ItemUnknown` if there is no such item.
    */
   set(index: number, value: T, options?: TtlOption): W {
-    return this.host.write([this.#valueAt(this.#known(index).id, value, options)]);
+    return this.spaceHost.write([this.#valueAt(this.#known(index).id, value, options)]);
   }
 
   /** Returns the item at `index`. Throws `ItemUnknown` if there is none. */
@@ -313,14 +315,14 @@ export class ListHandle<W, T extends Storable<T>, Item extends ItemLike<T>> {
     const edits: Edit[] = [];
     const moved: string[] = [];
     for (const id of ids) {
-      const removals = removalsUnder(this.host, this.#prefixOf(id));
+      const removals = removalsUnder(this.spaceHost, this.#prefixOf(id));
       for (const removal of removals) edits.push(removal);
       if (removals.length > 0 && this.#order.movesOf(id).length > 0) moved.push(id);
     }
     let isAnyLeft = false;
     for (const { id } of this.#order.from(null)) if ((isAnyLeft = !ids.has(id))) break;
     // Otherwise the moves of deleted items would keep the key of an empty list alive.
-    return this.host.write(
+    return this.spaceHost.write(
       edits.concat(ids.size > 0 && !isAnyLeft ? this.#removeMoves() : this.#keepMoves(moved, ids)),
     );
   }
@@ -349,7 +351,7 @@ export class ListHandle<W, T extends Storable<T>, Item extends ItemLike<T>> {
   }
 
   #removeMoves(): Edit[] {
-    return [this.#order.to, this.#order.at].flatMap((map) => removalsUnder(this.host, map));
+    return [this.#order.to, this.#order.at].flatMap((map) => removalsUnder(this.spaceHost, map));
   }
 
   /** Returns the edits that remove the record of an item's move. */
@@ -381,13 +383,13 @@ export class ListHandle<W, T extends Storable<T>, Item extends ItemLike<T>> {
     this.#placeOf(id);
     // A move of a missing item would stay under the key forever.
     if (!this.#order.has(id)) throw new HearsayError('ItemUnknown', `The list has no item with id ${id}.`, { id });
-    if (id === other) return this.host.write([]);
+    if (id === other) return this.spaceHost.write([]);
     return this.#moveInto(id, this.#gapBehind(other === null ? null : this.#placeOf(other)));
   }
 
   #moveInto(id: string, gap: Gap): W {
     const { id: place, moves } = this.#new(gap, id);
-    return this.host.write([...moves, ...this.#movesTo(id, place)]);
+    return this.spaceHost.write([...moves, ...this.#movesTo(id, place)]);
   }
 
   /** The order of these edits keeps the item visible throughout, even on a member that receives them one at a time. */
@@ -402,7 +404,7 @@ export class ListHandle<W, T extends Storable<T>, Item extends ItemLike<T>> {
 
   /** Removes every item that this replica has seen. Ordinary fields and documents in the same map are kept. */
   clear(): W {
-    return removeFields(this.host, this.path, 'list');
+    return removeFields(this.spaceHost, this.path, 'list');
   }
 }
 

@@ -5,8 +5,14 @@
 import { type Path, typeOf } from '../encoding/path.ts';
 import { type Host, isPresent, removalsUnder } from '../handles/host.ts';
 import type { Edit } from '../records/records.ts';
-import { isStockFlag } from '../stocks/stock-records.ts';
 import { EDITED_SUFFIX, ID_SUFFIX, PURGED_SUFFIX } from './row-layout.ts';
+
+/** A leftover value that a leaf may have written, and has yet to find. `id` has its timestamp and its dot. */
+export interface UnclaimedEdit {
+  readonly id: string;
+  readonly path: Path;
+  readonly isStockFlag: boolean;
+}
 
 /**
  * Whether the row has leftovers: an update has set its flag `~edited`, but it has no `id`. The result is false while
@@ -28,9 +34,9 @@ export function overLeftovers(
   host: Host<unknown>,
   map: Path,
   edits: readonly Edit[],
-  unclaimed: readonly { readonly path: Path }[],
+  unclaimed: readonly UnclaimedEdit[],
 ): Edit[] {
-  const kept = new Set(unclaimed.flatMap(({ path }) => (isStockFlag(path) ? [] : path)));
+  const kept = new Set(unclaimed.flatMap(({ path, isStockFlag }) => (isStockFlag ? [] : path)));
   return [
     ...removalsUnder(host, map).filter(({ path }) => !kept.has(path)),
     ...edits.map((edit) => (kept.has(edit.path) && typeOf(edit.path) === 'register' ? beside(edit) : edit)),

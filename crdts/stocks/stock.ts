@@ -30,7 +30,7 @@ export class StockHandle<W> extends Opaque {
   }
 
   /** Internal. Like other handles, it leads `live` to its store. */
-  protected get host(): Host<W> {
+  protected get spaceHost(): Host<W> {
     return this.#host;
   }
 

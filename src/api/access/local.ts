@@ -1,5 +1,5 @@
 /**
- * What a leaf keeps for itself and never syncs, as src/app reaches it (space.ts). Apart from the unwritten work, it
+ * What a leaf keeps for itself and never syncs, as src/app reaches it (contract.ts). Apart from the unwritten work, it
  * outlives a restart, all tabs share it, and it goes with the space. A member has none.
  *
  * Reads throw if the store has failed, or is moving to another tab. A change resolves when it is durable, and throws

@@ -1,5 +1,5 @@
 /**
- * What src/app may ask about the replica of a space, or about its mirror in a follower tab (space.ts). Unlike the reads
+ * What src/app may ask about the replica of a space, or about its mirror in a follower tab (contract.ts). Unlike the reads
  * of a handle, these show no edit of an open batch and no unanswered write, and they include what a deadline or a
  * large delete hides. They throw if the storage has failed or is closed.
  */
@@ -10,6 +10,7 @@ import type { Key, OrderedStore } from '../../../crdts/ordered/store.ts';
 import type { StoredRecord } from '../../../crdts/records/record.ts';
 import type { RowRecords } from '../../../crdts/rows/row-access.ts';
 import type { WordBudget } from '../../core/schema/index-keys.ts';
+import type { UnclaimedEdit } from '../../../crdts/rows/leftovers.ts';
 
 /** The argument of each method must be a clock of the same store. */
 export interface StoreClock extends Dots {
@@ -78,7 +79,7 @@ export interface ReplicaReader extends Knowledge {
   openEvents(): Dots;
 
   /** Returns the values under a deleted row that a leaf may have written, and that this store has not copied yet. */
-  unclaimedEdits(map: Path): readonly { readonly id: string; readonly path: Path }[];
+  unclaimedEdits(map: Path): readonly UnclaimedEdit[];
   /** Whether this leaf has copied edits of a deleted row that it has yet to list as unsaved. */
   hasUnlistedEdits(map: Path): boolean;
 

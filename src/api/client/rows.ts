@@ -2,8 +2,8 @@
  * Maps with the types of their fields, and atomic writes of rows. It knows no schema: `collection(client, definition)`
  * of `hearsay/collections` adds that.
  *
- * `hearsay/collections` calls the methods marked "Internal". An app may bundle that of the previous release, and import the
- * client from a node (`/hearsay/client.js`).
+ * An app may bundle `hearsay/collections` and import the client from a node (`/hearsay/client.js`). So `RemoteRows` is part
+ * of the numbered interface.
  */
 import { hasCode } from '../../../crdts/errors/error.ts';
 import type { FieldEdit } from '../../../crdts/rows/row-layout.ts';
@@ -16,6 +16,7 @@ import type { IndexAnswer, IndexRequest } from '../types/api-indexes.ts';
 import type { Page, TypeName, Written } from '../types/responses.ts';
 import { type DeleteOptions, type ReadOptions, RemotePlace, write, type WriteOptions } from './places.ts';
 import { itemsOf, type Requests } from './requests.ts';
+import { numbered } from '../../../crdts/handles/interface-number.ts';
 
 export interface ListedRow {
   readonly key: string;
@@ -66,6 +67,10 @@ type JsonRow = Omit<ListedRow, 'fields'> & { readonly fields: readonly RowField<
 const PAGE_LIMIT_MAX = 1_000;
 
 export class RemoteRows {
+  static {
+    numbered(this.prototype, 'The client', 'inOneTurn');
+  }
+
   readonly #requests: Requests;
   readonly #inSession: () => Requests;
 
@@ -82,7 +87,7 @@ export class RemoteRows {
   }
 
   /** Internal: runs `work` as one call, if these rows are a session's. `work` must use only the rows that it is given. */
-  inOneTurn<Result>(work: (rows: RemoteRows) => Promise<Result>, signal?: AbortSignal): Promise<Result> {
+  asOneCall<Result>(work: (rows: RemoteRows) => Promise<Result>, signal?: AbortSignal): Promise<Result> {
     const rowsIn = (turn: Requests): RemoteRows => (turn === this.#requests ? this : new RemoteRows(turn, () => turn));
     return this.#requests.inOneTurn((turn) => work(rowsIn(turn)), signal);
   }

@@ -21,7 +21,7 @@ import type { Inspector, InspectorHost } from './space/inspector.ts';
 import type { PortRefusal } from '../types/status.ts';
 import type { PortFacts } from '../types/warnings.ts';
 import type { IndexesFeature } from '../access/features.ts';
-import type { IndexedSpace } from '../access/space.ts';
+import type { IndexedSpace } from '../access/contract.ts';
 
 // A user's compiler reads every type that this file imports, and may not have Node's types.
 

@@ -8,16 +8,8 @@ import type { Notice, RefusedRecord } from '../../core/cluster/notices.ts';
 import { descriptionIn } from '../../core/protocol/files.ts';
 import { check } from '../../platform/system/checks.ts';
 import { appInputOf } from '../collections/schema/conversion.ts';
-import type { Definition } from '../collections/schema/definition.ts';
-import {
-  type Area,
-  contains,
-  definitionsIn,
-  isDefinition,
-  isSchema,
-  rowKeysOf,
-  type Schema,
-} from '../collections/schema/schema.ts';
+import { type Definition, isDefinition } from '../collections/schema/definition.ts';
+import { type Area, contains, definitionsIn, isSchema, rowKeysOf, type Schema } from '../collections/schema/schema.ts';
 
 /** A change to one row. */
 export interface UnsavedRow {

@@ -35,7 +35,7 @@ import { noteWrittenBack } from '../live/written-back.ts';
 import { savedByCopy } from './saved-by-copy.ts';
 import { type Declared, describe, type Unsaved, type UnsavedRow, writeOf } from './describe.ts';
 import { copiesIn, type Copy, erasedIn, filesIn, isReturned, storedCopy } from '../local/moved-copies.ts';
-import { accessOf, type SpaceAccess, type SharedSpace } from '../../api/access/space.ts';
+import { accessOf, type SpaceAccess, type SharedSpace } from '../../api/access/contract.ts';
 
 /** The rows of a move that has met a purge, as they were at the move. `rows` are inserts, parents first. */
 export interface ErasedRows extends Unsaved {

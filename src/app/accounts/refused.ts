@@ -22,7 +22,7 @@ import {
 } from './describe.ts';
 import { type ErasedRows, withErased } from './erased-rows.ts';
 import type { Refusals } from '../../api/access/local.ts';
-import type { SharedSpace } from '../../api/access/space.ts';
+import type { SharedSpace } from '../../api/access/contract.ts';
 
 /** One batch that a member refused, or several that continue each other. */
 export interface RefusedAction extends Unsaved {

@@ -28,7 +28,7 @@ import { liveProblems, onChange, type RowChange } from './reading/changes.ts';
 import { type Conflicts, liveConflicts, resolveEdits } from './reading/conflicts.ts';
 import { checkEdits } from './relations/constraints.ts';
 import { isDevelopment } from './development.ts';
-import type { Definition } from './schema/definition.ts';
+import { type Definition, isDefinition } from './schema/definition.ts';
 import { erasingWarnings, printErasingWarnings } from './schema/erasing-delete.ts';
 import {
   idToInsert,
@@ -71,7 +71,7 @@ import { warnOfUndefined } from './queries/undefined-filter.ts';
 import { type Duplicate, claimantsOf, liveDuplicates } from './relations/unique.ts';
 import { overLeftovers } from '../../../crdts/rows/leftovers.ts';
 import { unclaimedIn } from '../local/unclaimed.ts';
-import { accessOf, type SpaceAccess } from '../../api/access/space.ts';
+import { accessOf, type SpaceAccess } from '../../api/access/contract.ts';
 
 const collections = new WeakMap<object, WeakMap<Definition, object>>();
 
@@ -106,7 +106,7 @@ export function localCollection<F extends Fields>(store: AppStore, definition: D
 }
 
 function checked(definition: Definition): Definition {
-  if (definition?.columns instanceof Map) return definition;
+  if (isDefinition(definition)) return definition;
   // On a server, React replaces each export of a client module with a function.
   const advice = typeof definition === 'function' ? " A server cannot import that from a 'use client' module." : '';
   throw new HearsayError('InvalidOption', `collection() takes a store and the result of defineCollection().${advice}`);
@@ -324,7 +324,7 @@ export class Collection<F extends Fields> extends Opaque {
     const fields = insertEdits(definition, map, values);
     const edits = editsOfInsert(map, id, fields);
     // An earlier row with this id may have left fields behind.
-    const mayBeUsed = isProvided && this.#readable.table.hub.source.rowAt?.(map)?.records.length !== 0;
+    const mayBeUsed = isProvided && this.#readable.table.hub.source.rowAt(map)?.records.length !== 0;
     const removals = mayBeUsed ? removalsUnder(this.#host, map) : [];
     // The view may still show a row that is deleted in the store.
     const mayExist = removals.length > 0 || (mayBeUsed && this.#table.exists(id));

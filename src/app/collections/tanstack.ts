@@ -20,7 +20,7 @@ import { keyOf, type Parts } from './schema/equality.ts';
 import { type Fields, type Input, type Patch, type Row, schemaOf } from './schema/fields.ts';
 import { OptimisticRows } from './optimistic-rows.ts';
 import type { Validator, ValidationResult } from './schema/validator.ts';
-import { accessOf } from '../../api/access/space.ts';
+import { accessOf } from '../../api/access/contract.ts';
 
 type Mutation = Pick<PendingMutation, 'type' | 'key' | 'original' | 'modified' | 'changes'> & {
   readonly collection: { readonly id: string; readonly config: { readonly sync: object } };

@@ -17,7 +17,7 @@ import type { DocumentStore } from './library.ts';
 import { throughStalls } from '../../platform/system/stalled-waits.ts';
 import type { WithheldWrite, Refusals, Withheld } from '../../api/access/local.ts';
 import { erasedIn } from '../local/moved-copies.ts';
-import { type SharedSpace, accessOf } from '../../api/access/space.ts';
+import { type SharedSpace, accessOf } from '../../api/access/contract.ts';
 
 export const sharedOf = (store: DocumentStore): SharedSpace => accessOf(store).shared;
 

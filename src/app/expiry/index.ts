@@ -3,6 +3,7 @@ import { HearsayError } from '../../../crdts/errors/error.ts';
 import { ExpiringKey } from '../../../crdts/deadlines/expiring-key.ts';
 import { type Handles, Place } from '../../../crdts/handles/handles.ts';
 import { keyPrefix } from '../../../crdts/encoding/path.ts';
+import { checkCopyOf } from '../../../crdts/handles/host-owner.ts';
 
 export type { ExpiringKey };
 
@@ -11,6 +12,7 @@ export type { ExpiringKey };
  * Throws `InvalidOption`, `PathTooLong`.
  */
 export function expiringKey<W>(store: Pick<Handles<W>, 'key'>, key: string): ExpiringKey<W> {
+  checkCopyOf(store);
   const place = store?.key?.(key);
   const host = place && Place.hostOf(place);
   if (host?.scan === undefined)

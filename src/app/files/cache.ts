@@ -21,7 +21,7 @@ import { type ListedFile, listedFile } from './missing.ts';
 import { blocksNamed, nameOf, type PageDatabase, resultOf, type Tables } from './page-database.ts';
 import { coversKey } from '../../core/cluster/prefixes.ts';
 import { copiedFilesIn } from '../local/moved-copies.ts';
-import { accessOf } from '../../api/access/space.ts';
+import { accessOf } from '../../api/access/contract.ts';
 
 /** A file that was used this recently is not dropped as outdated. Another tab may know of it before this one does. */
 const RECENT_MS = 10_000;

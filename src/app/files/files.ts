@@ -48,7 +48,7 @@ import {
   restoreOnMember,
   upload,
 } from './upload.ts';
-import { accessOf } from '../../api/access/space.ts';
+import { accessOf } from '../../api/access/contract.ts';
 import type { FileAccess } from '../../api/access/features.ts';
 
 /** As long as a quorum waits. It covers a page that has just started to connect. */

@@ -36,7 +36,7 @@ import { gone, isGone, Members, type Wait } from './members.ts';
 import type { PageFiles } from './page-files.ts';
 import { described, hasVersion, idOf, restoreOnMember } from './upload.ts';
 import { erasedIn, filesIn } from '../local/moved-copies.ts';
-import { accessOf } from '../../api/access/space.ts';
+import { accessOf } from '../../api/access/contract.ts';
 import type { FileAccess } from '../../api/access/features.ts';
 
 /** Files that wait for a member to keep them: as many as one step can delete. Beyond that, the oldest is not kept. */

@@ -22,10 +22,10 @@ import { endOfPrefix, type Path, SYSTEM, typeOf } from '../../../crdts/encoding/
 import { type Entry, ofKind } from '../../../crdts/records/record.ts';
 import { SortedMap } from '../../../crdts/ordered/sorted-map.ts';
 import { counterValue } from '../../../crdts/types/counter.ts';
-import { isProvisional } from '../../api/store/space/provisional.ts';
 import { CauseWait } from './cause-wait.ts';
 import type { Knowledge } from '../../api/access/replica.ts';
 import type { Edit } from '../../../crdts/records/records.ts';
+import { isProvisional } from '../../../crdts/causality/provisional.ts';
 
 /** The memory limit for images. Above it, the view shows the store as it is, and is loading until that is whole. */
 export const IMAGE_BYTES_MAX = 32 * 2 ** 20;

@@ -15,7 +15,7 @@ import { hasCode } from '../../../crdts/errors/error.ts';
 import { ID } from '../../../crdts/rows/row-layout.ts';
 import type { SpaceApi } from '../../api/store/space/space-api.ts';
 import { digits } from '../../core/cluster/notices.ts';
-import { accessOf } from '../../api/access/space.ts';
+import { accessOf } from '../../api/access/contract.ts';
 
 const RANDOM_DIGITS = 24;
 const CHECKSUM_DIGITS = 8;

@@ -4,7 +4,7 @@
  */
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { Store } from '../../api/store/store.ts';
-import { accessOf } from '../../api/access/space.ts';
+import { accessOf } from '../../api/access/contract.ts';
 
 /** The longest wait for the new worker. Requests to a host that is out of reach can hang. The download continues afterwards. */
 const UPDATE_MS = 30_000;

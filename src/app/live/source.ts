@@ -18,7 +18,6 @@ import { type Entry, expiryOf } from '../../../crdts/records/record.ts';
 import type { RowRecords } from '../../../crdts/rows/row-access.ts';
 import { isSummary } from '../../../crdts/types/counter.ts';
 import type { Write } from '../../runtime/node/write.ts';
-import { provideLive } from '../../api/store/features/imported.ts';
 import type { SpaceApi } from '../../api/store/space/space-api.ts';
 import { idle, type Timer } from '../../platform/system/timers.ts';
 import { ConsistentView, type Records } from './consistent-view.ts';
@@ -26,9 +25,10 @@ import { ExpiredKeys } from './expired-keys.ts';
 import { reportErrors } from './live.ts';
 import { keepDotsOfSummary } from './undo/counters.ts';
 import { awaitsFirstSync, awaitsToken } from './first-sync.ts';
-import { accessOf, type SharedSpace, type SpaceAccess, type Subscriber } from '../../api/access/space.ts';
+import { accessOf, type SharedSpace, type SpaceAccess, type Subscriber } from '../../api/access/contract.ts';
 import type { ReplicaReader } from '../../api/access/replica.ts';
 import type { Edit } from '../../../crdts/records/records.ts';
+import { provideLive } from '../../api/access/imported.ts';
 
 /** `paths` may have repeats, and is null if any path may have changed. It is empty if only `isLoading` or `isSettled` has. */
 export type StepListener = (paths: readonly Path[] | null) => void;

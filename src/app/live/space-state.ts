@@ -6,7 +6,7 @@ import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { Space } from '../../api/store/space/space-api.ts';
 import { type Live, LiveValue } from './live.ts';
 import { type LiveStatus, liveStatus } from './status.ts';
-import { accessOf } from '../../api/access/space.ts';
+import { accessOf } from '../../api/access/contract.ts';
 
 export interface MissingSpace {
   readonly name: string;

@@ -11,7 +11,7 @@
 import { digits } from '../../core/cluster/notices.ts';
 import type { SpaceApi } from '../../api/store/space/space-api.ts';
 import type { LocalItems, Refusals, LocalState } from '../../api/access/local.ts';
-import { accessOf } from '../../api/access/space.ts';
+import { accessOf } from '../../api/access/contract.ts';
 
 /** `atMs` is the wall clock time of the undo. */
 export type WrittenBack = Omit<LocalItems['file'], 'name'>;

@@ -20,7 +20,7 @@ import {
 } from '../../core/cluster/notices.ts';
 import { descriptionIn, type FileDescription } from '../../core/protocol/files.ts';
 import type { LocalItems, LocalState } from '../../api/access/local.ts';
-import type { SharedSpace } from '../../api/access/space.ts';
+import type { SharedSpace } from '../../api/access/contract.ts';
 
 export type StoredCopy = LocalItems['moved'];
 

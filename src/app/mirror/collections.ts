@@ -1,8 +1,8 @@
 /** The collections that a mirror has tables for, and which of them a key belongs to. */
 import type { TypeName } from '../../../crdts/encoding/path.ts';
 import { ID } from '../../../crdts/rows/row-layout.ts';
-import { defineCollection, type Definition } from '../collections/schema/definition.ts';
-import { definitionsIn, isDefinition, isSchema } from '../collections/schema/schema.ts';
+import { defineCollection, type Definition, isDefinition } from '../collections/schema/definition.ts';
+import { definitionsIn, isSchema } from '../collections/schema/schema.ts';
 import { COLUMN_TYPES, type ColumnType } from './cells.ts';
 import { traitsOf, typeOfField } from './field-types.ts';
 import { hashOf, patternOf, tableName } from './names.ts';

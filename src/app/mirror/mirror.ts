@@ -10,7 +10,6 @@ import { hasCode, HearsayError } from '../../../crdts/errors/error.ts';
 import { backoffMs } from '../../core/cluster/backoff.ts';
 import { abortWith, pause, unlessAborted } from '../../platform/system/abort.ts';
 import { SETUP_ERRORS } from '../../runtime/feed/consumer.ts';
-import type { FeedBatch } from '../../runtime/feed/contract.ts';
 import { guarded, type Logger, silent } from '../../runtime/node/logger.ts';
 import { Collections } from './collections.ts';
 import { Database } from './database.ts';
@@ -23,6 +22,7 @@ import { RestoreWatch } from './restores.ts';
 import { readState } from './state.ts';
 import { Tables } from './tables.ts';
 import { Writer } from './writer.ts';
+import type { FeedBatch } from '../../index.ts';
 
 const SILENCE_MS_MAX = 600_000;
 const RETRY_FIRST_MS = 100;

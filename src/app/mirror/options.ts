@@ -1,11 +1,10 @@
 /** The options of `mirror`, and their checks. */
 import { HearsayError } from '../../../crdts/errors/error.ts';
-import type { FeedScope, OpenFeed } from '../../runtime/feed/contract.ts';
-import type { Logger } from '../../runtime/node/logger.ts';
 import type { Definition } from '../collections/schema/definition.ts';
 import type { Schema } from '../collections/schema/schema.ts';
 import type { ColumnType } from './cells.ts';
 import { isIdentifier } from './names.ts';
+import type { FeedScope, OpenFeed, Logger } from '../../index.ts';
 
 /** A member's store, or a client. */
 export interface MirrorSource {

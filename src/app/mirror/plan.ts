@@ -10,13 +10,13 @@
  * In a *listing*, the feed delivers all keys of one space. After a *reset*, it delivers all spaces again. `Progress` is
  * stored as JSON (state.ts), so its field names must not change.
  */
-import type { FeedBatch } from '../../runtime/feed/contract.ts';
 import type { Table } from './catalog.ts';
 import { escaped } from './cells.ts';
 import type { Collections } from './collections.ts';
 import { type Copy, copyOf, relationCells, type RowKey } from './related-rows.ts';
 import { type Cells, type KeyChange, type KeyName, rowsOf } from './rows.ts';
 import type { Tables } from './tables.ts';
+import type { FeedBatch } from '../../index.ts';
 
 export interface Progress {
   readonly generation: number;

@@ -6,7 +6,6 @@
  */
 import type { TypeName } from '../../../crdts/encoding/path.ts';
 import { ID, PURGED } from '../../../crdts/rows/row-layout.ts';
-import type { KeyDeleted, KeySet, KeyUnreadable } from '../../core/feed/change.ts';
 import {
   isAbsent,
   isCascading,
@@ -19,6 +18,7 @@ import type { Definition, Reference } from '../collections/schema/definition.ts'
 import { own } from '../collections/schema/equality.ts';
 import { escaped } from './cells.ts';
 import { patternOf } from './names.ts';
+import type { KeyDeleted, KeySet, KeyUnreadable } from '../../index.ts';
 
 export interface Link {
   /** The name of the field in the app. */

@@ -1,7 +1,6 @@
 /** Converts the state of one key to rows: at most one each in its collection's table, `other_keys` and `mirror_problems`. */
 import type { TypeName } from '../../../crdts/encoding/path.ts';
 import { EDITED, ID, isTrashMark, ORDER, PURGED, TRASHED } from '../../../crdts/rows/row-layout.ts';
-import type { KeyDeleted, KeySet, KeyUnreadable } from '../../core/feed/change.ts';
 import { decodeRow } from '../collections/reading/decode-row.ts';
 import { isPlain, own } from '../collections/schema/equality.ts';
 import { describe } from '../collections/schema/validation.ts';
@@ -11,6 +10,7 @@ import type { Collections, Mirrored } from './collections.ts';
 import { MORE, POSITION } from './names.ts';
 import type { Related } from './references.ts';
 import { indexOf, type Tables } from './tables.ts';
+import type { KeyDeleted, KeySet, KeyUnreadable } from '../../index.ts';
 
 export type KeyChange = KeySet | KeyDeleted | KeyUnreadable;
 export type KeyName = Pick<KeyChange, 'space' | 'key'>;

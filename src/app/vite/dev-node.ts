@@ -30,8 +30,6 @@ import {
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import { isForeignPage } from '../../api/http/server/browsers.ts';
 import { withIdentify } from '../../runtime/leaves/oidc/options.ts';
-import type { OpenOptions } from '../../runtime/options/options.ts';
-import type { Store } from '../../api/store/store.ts';
 import { SYNC_PATH } from '../../platform/transport/contract.ts';
 import { SEALED_PATH } from '../../platform/transport/sealed-http/contract.ts';
 import { callListener } from '../../platform/system/listeners.ts';
@@ -46,6 +44,7 @@ import { Preloads } from './preloads.ts';
 import { NodeRunner, ServerFiles } from './restarts.ts';
 import { loadAuthorize, loadBackend, loadRules } from './rules-file.ts';
 import { sourceMaps } from './source-maps.ts';
+import type { OpenOptions, Store } from '../../index.ts';
 
 /** The options of `open`. `dir` is relative to Vite's root, and defaults to `.hearsay-dev`. */
 export interface DevNodeOptions extends Omit<OpenOptions, 'listen' | 'authorize'> {

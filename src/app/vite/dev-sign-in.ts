@@ -8,10 +8,9 @@ import type { IncomingMessage } from 'node:http';
 import type { Connect, ViteDevServer } from 'vite';
 import { hasCode } from '../../../crdts/errors/error.ts';
 import { isForeignPage } from '../../api/http/server/browsers.ts';
-import type { Store } from '../../api/store/store.ts';
-import type { IssueOptions } from '../../platform/auth/issuer.ts';
 import { isAllowedHost } from './allowed-hosts.ts';
 import { type Invitation, NOT_INVITED } from './invitation.ts';
+import type { Store, IssueOptions } from '../../index.ts';
 
 /** The rights of each user, as for `issueToken`. `true` stands for `{ write: [''] }`. */
 export type DevSignIn = true | Omit<IssueOptions, 'user'> | ((user: string) => Omit<IssueOptions, 'user'>);

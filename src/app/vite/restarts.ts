@@ -8,7 +8,7 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { normalizePath } from 'vite';
-import type { Store } from '../../api/store/store.ts';
+import type { Store } from '../../index.ts';
 
 /** Vite's watcher drops a second change of a file within 50 ms, so the code is read only after that. */
 const SETTLE_MS = 100;

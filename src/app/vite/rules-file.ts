@@ -3,11 +3,9 @@ import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
 import * as vite from 'vite';
 import { HearsayError } from '../../../crdts/errors/error.ts';
-import type { Backend } from '../../api/store/app-backend.ts';
 import { type AnyRule, isRule } from '../../core/replica/rules/validation/rule.ts';
-import type { Identify } from '../../runtime/leaves/oidc/options.ts';
-import type { Authorize } from '../../runtime/spaces/rights/authorize.ts';
 import type { ServerFiles } from './restarts.ts';
+import type { Backend, Identify, Authorize } from '../../index.ts';
 
 type Server = vite.ViteDevServer | vite.PreviewServer;
 type Exports = { readonly default?: unknown; readonly authorize?: unknown; readonly identify?: unknown };

@@ -35,7 +35,6 @@ import { requiredCount } from '../../core/quorum/levels.ts';
 import { Drafting } from '../../api/store/space/drafting.ts';
 import type { SpaceContext } from '../../api/store/space/context.ts';
 import type { ResolvedWriteOptions } from '../../api/types/hosts.ts';
-import { batchNumberOf, isProvisional, provisionalDot } from '../../api/store/space/provisional.ts';
 import { intentOf } from '../forwarded-writes/intent.ts';
 import { renaming, withKept } from '../leader/forward-kept.ts';
 import { ForwardedWriteNames } from '../forwarded-writes/names.ts';
@@ -47,6 +46,7 @@ import { fail, type OpenWrite, AwaitedWrites } from './awaited-writes.ts';
 import { type OverlaidWrite, Overlay, type Source } from './overlay.ts';
 import { PendingCalls } from './pending-calls.ts';
 import type { TabWriter } from '../store/moving-host.ts';
+import { batchNumberOf, isProvisional, provisionalDot } from '../../../crdts/causality/provisional.ts';
 
 /** A write of this tab that the leader has not answered. */
 interface Pending extends OverlaidWrite {

@@ -17,12 +17,12 @@ import type { Lists } from '../../../crdts/lists/list-counts.ts';
 import type { Path } from '../../../crdts/encoding/path.ts';
 import type { Entry } from '../../../crdts/records/record.ts';
 import { Draft, type DraftBase } from '../../api/writes/draft.ts';
-import { isProvisional, provisionalDot } from '../../api/store/space/provisional.ts';
 import { editOf, withReplaced } from '../forwarded-writes/intent.ts';
 import { dotsOfRanges, ForwardedWriteResults } from '../forwarded-writes/results.ts';
 import { ShownValues } from '../forwarded-writes/shown.ts';
 import type { Marks } from '../../platform/storage/indexeddb/rolling-log.ts';
 import type { ForwardedWrite } from '../tabs/tabs.ts';
+import { isProvisional, provisionalDot } from '../../../crdts/causality/provisional.ts';
 
 /** The overlay holds any number of writes, so the limits of one batch do not apply to it. */
 const WITHOUT_LIMITS = { operations: Number.POSITIVE_INFINITY, bytes: Number.POSITIVE_INFINITY };

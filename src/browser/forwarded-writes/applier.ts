@@ -25,7 +25,6 @@ import type { Marks } from '../../platform/storage/indexeddb/rolling-log.ts';
 import type { Node } from '../../runtime/node/node.ts';
 import type { ReplicatedOptions, Replication, Write } from '../../runtime/node/write.ts';
 import type { Observed } from '../../api/store/space/context.ts';
-import { batchNumberOf, editIndexOf, isProvisional, provisionalDot } from '../../api/store/space/provisional.ts';
 import type { ResolvedWriteOptions } from '../../api/types/hosts.ts';
 import type { StoreHost } from '../../api/store/space/store-host.ts';
 import { adoptLineage, renamed } from '../../api/store/space/undo-lineage.ts';
@@ -47,6 +46,7 @@ import { BATCH_OPERATIONS_MAX } from '../../runtime/node/limits.ts';
 import { Cancelled } from './cancelled.ts';
 import { shortageOf } from './shares.ts';
 import { SLICE_RECORDS } from '../../../crdts/handles/host.ts';
+import { batchNumberOf, editIndexOf, isProvisional, provisionalDot } from '../../../crdts/causality/provisional.ts';
 
 /**
  * Maximum number of tabs whose progress marks are kept. A tab that closes normally removes its mark. Each mark adds

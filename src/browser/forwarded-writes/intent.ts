@@ -42,7 +42,7 @@ export const editOf = (intent: Intent): Edit =>
   intent.attributes === undefined ? plainEditOf(intent) : { ...intent.attributes, ...plainEditOf(intent) };
 
 /**
- * A follower tab's edit has a provisional dot until the leader gives it a final one (api/store/space/provisional.ts). A
+ * A follower tab's edit has a provisional dot until the leader gives it a final one (crdts/causality/provisional.ts). A
  * later intent may name the chunk under one dot while the record has it under the other, so the result replaces both.
  * `otherOf` returns the other dot, if it is known. A name in `replaces` is the actor's 8 characters followed by `n`.
  */

@@ -2,13 +2,13 @@
  * The dots under which a tab's reads show one of its forwarded writes: first provisional ones, then those from the
  * leader.
  *
- * src/api/store/space/provisional.ts defines provisional dots. The *mirror* is the tab's read-only copy of the store
+ * crdts/causality/provisional.ts defines provisional dots. The *mirror* is the tab's read-only copy of the store
  * (src/browser/follower/mirror.ts).
  */
 import { type Clock, clockOf } from '../../../crdts/causality/clock.ts';
 import type { Dot } from '../../../crdts/causality/dot.ts';
 import type { BatchNames } from '../../runtime/node/write.ts';
-import { provisionalDot } from '../../api/store/space/provisional.ts';
+import { provisionalDot } from '../../../crdts/causality/provisional.ts';
 
 /** What the mirror has of a forwarded write. It has that before the leader's answer arrives. */
 export interface Stored {

@@ -17,9 +17,9 @@ import type { Path } from '../../../crdts/encoding/path.ts';
 import type { Key, OrderedStore } from '../../../crdts/ordered/store.ts';
 import { endOfKeys } from '../../../crdts/ordered/stored-map.ts';
 import { defaultTime } from '../../../crdts/causality/timestamp.ts';
-import { batchNumberOf, editIndexOf } from '../../api/store/space/provisional.ts';
 import type { Write } from '../../runtime/node/write.ts';
 import type { DotRanges, Earlier, SerializedError } from '../tabs/tabs.ts';
+import { batchNumberOf, editIndexOf } from '../../../crdts/causality/provisional.ts';
 
 /**
  * Followed by the tab's name, a space and the write's number. The value is a `ForwardedWriteResult` as JSON. Tabs of

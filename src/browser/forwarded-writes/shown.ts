@@ -26,11 +26,11 @@ import { type Chain, chainOf, markOf, readMark, type Totals } from '../../../crd
 import { savedIdentity } from '../../core/cluster/identity.ts';
 import { pathOfNode, recordOf } from '../../core/cluster/node-record.ts';
 import type { Overwrites } from '../../core/sync/upload/overwrites.ts';
-import { isProvisional } from '../../api/store/space/provisional.ts';
 import { type Addition, clockOfRanges, type ForwardedWriteResults, toRanges } from './results.ts';
 import type { Shown } from '../tabs/tabs.ts';
 import { Cancelled } from './cancelled.ts';
 import { SLICE_RECORDS } from '../../../crdts/handles/host.ts';
+import { isProvisional } from '../../../crdts/causality/provisional.ts';
 
 /**
  * Up to this many records, a removal is one batch, and the forwarded write lists them. A larger one names its prefix.

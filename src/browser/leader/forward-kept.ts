@@ -4,11 +4,11 @@
  */
 import type { Dot } from '../../../crdts/causality/dot.ts';
 import { removalOf } from '../../../crdts/handles/handles.ts';
-import { provisionalDot } from '../../api/store/space/provisional.ts';
 import { intentOf, withDependencies, withReplaced } from '../forwarded-writes/intent.ts';
 import type { Kept } from './own-writes.ts';
 import { LISTED_REMOVALS_MAX } from '../forwarded-writes/shown.ts';
 import type { ForwardedWrite } from '../tabs/tabs.ts';
+import { provisionalDot } from '../../../crdts/causality/provisional.ts';
 
 /** Returns `kept` as forwarded writes, followed by `later`: the tab's writes since it has stopped leading. */
 export function withKept(

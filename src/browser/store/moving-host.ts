@@ -14,7 +14,7 @@ import type { WritingHost } from '../../api/store/space/store-host.ts';
 import type { SpaceContext } from '../../api/store/space/context.ts';
 import { positions } from '../../api/writes/positions.ts';
 import { type SpaceStocks, withShares } from '../../api/store/space/taking.ts';
-import type { SharedSpace } from '../../api/access/space.ts';
+import type { SharedSpace } from '../../api/access/contract.ts';
 import { SharedContext } from '../../api/store/space/shared-space.ts';
 
 /** Where a tab's writes go: into the store here (own-writes.ts), or to the leader (following.ts). */

@@ -65,7 +65,9 @@ export class RelationCheck {
     this.#data = data;
     const all = Object.values(collections);
     this.#hasTrash = all.some(({ trash }) => trash !== undefined);
-    this.#definitions = all.filter(({ references, uniques, trash }) => references.length + uniques.length > 0 || trash);
+    this.#definitions = all.filter(
+      ({ references, uniqueGroups, trash }) => references.length + uniqueGroups.length > 0 || trash,
+    );
   }
 
   /** The app has no reference, no unique field and no trash. */
@@ -167,8 +169,8 @@ export class RelationCheck {
   /** A row in the trash keeps its unique values, so that a restore meets no duplicate. */
   #checkKeptValues(definition: Definition): void {
     const stored = this.#stored(['']);
-    const rows = definition.uniques.length === 0 ? [] : this.#storedRowsOf(definition, stored);
-    for (const fields of definition.uniques) {
+    const rows = definition.uniqueGroups.length === 0 ? [] : this.#storedRowsOf(definition, stored);
+    for (const fields of definition.uniqueGroups) {
       const columns = [...definition.columns.values()].filter(({ name }) => fields.includes(name));
       const holders = new Map<string, RowName>();
       for (const row of rows) {
@@ -223,7 +225,7 @@ export class RelationCheck {
   }
 
   #checkWinners(definition: Definition): void {
-    if (definition.uniques.length === 0) return;
+    if (definition.uniqueGroups.length === 0) return;
     const rows = this.#collectionOf(definition);
     const expected: string[] = [];
     for (const { field, values, ids } of this.#groupsOf(definition)) {
@@ -248,7 +250,7 @@ export class RelationCheck {
 
   #groupsOf(definition: Definition): Holders[] {
     const rows = this.#rowsOf(definition);
-    return definition.uniques.flatMap((fields) => {
+    return definition.uniqueGroups.flatMap((fields) => {
       const groups = new Map<string, Holders>();
       for (const row of rows) {
         if (fields.some((name) => (row[name] ?? '') === '')) continue;

@@ -16,7 +16,7 @@ import type { Write } from '../../runtime/node/write.ts';
 import { simulatedContext } from './simulated-context.ts';
 import type { SimulatedNode } from './simulated-node.ts';
 import type { Writes } from './writes.ts';
-import type { SharedSpace } from '../../api/access/space.ts';
+import type { SharedSpace } from '../../api/access/contract.ts';
 import { SharedContext } from '../../api/store/space/shared-space.ts';
 
 /** A placeholder actor for drafting a batch. The real write uses the replica's own actor. */

@@ -154,7 +154,7 @@ describe('a list', () => {
     const a = replica();
     const list = listOf(a);
     for (const item of ['1', '2', '3']) list.push(item);
-    const { host } = a as unknown as { host: Host<void> };
+    const { spaceHost: host } = a as unknown as { spaceHost: Host<void> };
     const held = new Handles<void>({ ...host, write: (all) => void edits.push(...all) }).list('todo');
     for (const to of [2, 1, 0]) {
       held.move(0, to);
@@ -167,7 +167,7 @@ describe('a list', () => {
 
   test('an item stays present if another replica has deleted half of its move', () => {
     const [a, b, c] = trio('1', '2');
-    const { host } = a as unknown as { host: Host<void> };
+    const { spaceHost: host } = a as unknown as { spaceHost: Host<void> };
     const edits: Edit[] = [];
     new Handles<void>({ ...host, write: (all) => void edits.push(...all) }).list('todo').move(0, 1);
     host.write(edits.splice(0, 1));

@@ -1,6 +1,6 @@
 /**
  * Enforces the layers of docs/ARCHITECTURE.md: imports only go down, there are no import cycles, the core is pure, few
- * of its files import a feature, and page code does not depend on Node.
+ * of its files import a feature, src/app reaches a space only through its interface, and page code does not depend on Node.
  *
  * Without this test a convenient import from the core into an edge, or one `Date.now()` in a state machine, goes
  * unseen, and the simulator stops being exact. Every source file is parsed (vite's parser, the one that runs these
@@ -73,15 +73,15 @@ const LAYERS = [
   'src/app/accounts/',
   'src/app/files/',
   'src/app/live/index.ts',
-  'src/app/mirror/',
   'src/app/binding/',
   'src/app/react/',
   'src/app/svelte/',
   'src/app/vue/',
-  'src/app/vite/',
   'src/browser/',
   'src/testing/',
   'src/index.ts',
+  'src/app/mirror/',
+  'src/app/vite/',
 ] as const;
 /** The core ends here. Up to here everything is pure and synchronous: time and randomness are passed in. */
 const LAST_PURE = LAYERS.findLastIndex((layer) => layer.startsWith('src/core/'));
@@ -118,6 +118,49 @@ const OWNER = ['src/api/store/as-owner.ts', 'src/platform/auth/owner.ts'];
 const URLS = 'src/api/client/http.ts';
 /** And the simulators of hearsay itself, which only `hearsay simulate` offers to users. */
 const SIMULATORS = 'src/testing/';
+
+/** src/app may import these, what the two entry points below export, and the helpers. */
+const APP_INTERFACE = [
+  'src/api/access/',
+  // What a member gives to a rule, and to the indexes of its rules.
+  'src/core/replica/rules/validation/rule.ts',
+  'src/core/replica/rules/validation/reader.ts',
+  'src/core/replica/stock/stock-validation.ts',
+  'src/api/types/api-indexes.ts',
+];
+const APP_ENTRIES = ['src/index.ts', 'src/api/client/index.ts'];
+/** Public types that those do not export by name. `SpaceApi` is what `Store` and `Space` share. */
+const APP_TYPES = ['SpaceApi', 'Grant', 'PublishedCollection', 'Written'];
+/** These know no store and no replica: the meaning of records and rows, formats, limits, timers and checks. */
+const APP_HELPERS = [
+  /^crdts\/(?!engine\/|replica\.ts)/,
+  /^src\/core\/(protocol|schema)\//,
+  /^src\/core\/(cluster\/(backoff|notices|prefixes|space-name)|quorum\/levels|sync\/prefix-index)\.ts/,
+  /^src\/platform\/(system\/|storage\/refusals\.ts|discovery\/addresses\.ts)/,
+  /^src\/runtime\/node\/(limits|logger)\.ts/,
+  /^src\/api\/(store\/emitter|text\/purge-groups)\.ts/,
+];
+/** These parts are clients or servers of their own, and share some code with those of the node. The lists may only shrink. */
+const APP_EDGES: Readonly<Record<string, readonly string[]>> = {
+  'src/app/collections/schema-description/': ['src/api/client/schema.ts'],
+  'src/app/files/': [
+    'src/platform/storage/indexeddb/side-database.ts',
+    'src/platform/transport/contract.ts',
+    'src/platform/transport/member-dial.ts',
+  ],
+  'src/app/mirror/': ['src/api/client/feed-session.ts', 'src/runtime/feed/consumer.ts'],
+  'src/app/vite/': [
+    'src/api/http/server/browsers.ts',
+    'src/api/http/static/service-worker.ts',
+    'src/api/store/open.ts',
+    'src/platform/auth/issuer.ts',
+    'src/platform/auth/key-file.ts',
+    'src/platform/builds.ts',
+    'src/platform/transport/contract.ts',
+    'src/platform/transport/sealed-http/contract.ts',
+    'src/runtime/leaves/oidc/options.ts',
+  ],
+};
 
 /** These create a replica's components, or declare them. They may import any feature. */
 const WIRING = [
@@ -413,7 +456,46 @@ const filesImportedBy = (path: string, counts: (node: Node) => boolean = () => t
     .filter((imported) => imported !== undefined && imported.startsWith('.'))
     .map((imported) => posix.join(posix.dirname(path), imported as string));
 
+/** Each name that a file imports from another file, or exports from it. A whole module is `*`. */
+const namesImportedBy = (path: string, source: string): { target: string; name: string }[] =>
+  parse(path, source).flatMap((node) => {
+    const imported = importedBy(node);
+    if (!imported?.startsWith('.')) return [];
+    const names = (node['specifiers'] as Node[] | undefined)?.map((each) => nameOf(each['imported'] ?? each['local']));
+    const target = posix.join(posix.dirname(path), imported);
+    return (names?.length ? names : ['*']).map((name) => ({ target, name: name ?? '*' }));
+  });
+
+/** What a file of src/app takes from below it, although it may not. */
+function pastTheInterface(path: string, source: string): string[] {
+  const exported = APP_ENTRIES.flatMap((entry) => namesImportedBy(entry, read(entry)));
+  const edges = Object.entries(APP_EDGES).flatMap(([folder, files]) => (path.startsWith(folder) ? files : []));
+  const allowed = ['src/app/', ...APP_INTERFACE, ...APP_ENTRIES, ...edges];
+  return namesImportedBy(path, source)
+    .filter(({ target }) => !allowed.some((each) => target.startsWith(each)))
+    .filter(({ target, name }) => name === 'hostOf' || !APP_HELPERS.some((helper) => helper.test(target)))
+    .filter(({ name }) => !APP_TYPES.includes(name))
+    .filter(
+      ({ target, name }) => name === '*' || !exported.some((each) => each.target === target && each.name === name),
+    )
+    .map(({ target, name }) => `${path} may not import ${name} from ${target}`);
+}
+
 describe('the sources', () => {
+  test('src/app imports from below only its interface, public names and helpers', () => {
+    expect(sourceFiles('src/app').flatMap((path) => pastTheInterface(path, read(path)))).toEqual([]);
+  });
+
+  test('src/app loads no engine, apart from the node that Vite runs', () => {
+    const reached = reachedFrom(sourceFiles('src/app').filter((path) => !path.startsWith('src/app/vite/')));
+    expect(reached).toContain('src/api/access/contract.ts');
+    expect(reached).not.toContain('crdts/engine/engine.ts');
+  });
+
+  test.each(Object.entries(APP_EDGES))('%s still needs each file that it may import', (folder, files) => {
+    expect(sourceFiles(folder).flatMap((path) => filesImportedBy(path))).toEqual(expect.arrayContaining([...files]));
+  });
+
   test.each(['crdts', 'src', 'bin', 'examples'])('imports in %s/ only go down, and the core stays pure', (folder) => {
     expect(sourceFiles(folder).flatMap((path) => violations(path, read(path)))).toEqual([]);
   });
@@ -587,6 +669,17 @@ describe('the checker', () => {
   ])('refuses in pure layers: %s', (source) => {
     expect(violations('crdts/clock.ts', source)).toHaveLength(1);
     expect(violations('src/core/replica/a.ts', source)).toHaveLength(1);
+  });
+
+  test.each([
+    `import type { Engine } from '../../../crdts/engine/engine.ts';`,
+    `import { hostOf } from '../../../crdts/handles/host-owner.ts';`,
+    `import type { SpaceContext } from '../../api/store/space/context.ts';`,
+    `import { Commit } from '../../runtime/node/write.ts';`,
+    `import * as all from '../../api/store/store.ts';`,
+    `const dial = await import('../../platform/transport/member-dial.ts');`,
+  ])('refuses in src/app: %s', (source) => {
+    expect(pastTheInterface('src/app/live/a.ts', source)).toHaveLength(1);
   });
 
   test('takes every file of the core for pure', () => {

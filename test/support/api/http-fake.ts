@@ -125,7 +125,7 @@ export class FakeStore extends Handles<Writes, BatchingHost> implements ApiStore
 
   #changeAt(path: Path, clock: number): WatchChange {
     const { key, fields, type, element } = parsePath(path);
-    const entries = [...this.host.scan(path, endOfPrefix(path))].find(([each]) => each === path)?.[1] ?? [];
+    const entries = [...this.spaceHost.scan(path, endOfPrefix(path))].find(([each]) => each === path)?.[1] ?? [];
     const change = {
       key,
       fields,

@@ -24,7 +24,7 @@ class ManualReplica extends Replica {
 
   constructor(number: number) {
     super({ actor: actorFrom(new Uint8Array(8).fill(number)), nowMs: () => 1_000 });
-    const { host } = this;
+    const host = this.spaceHost;
     const apply = host.write.bind(host);
     const write = (edits: readonly Edit[]): Write => this.#context.aroundWrite(edits, () => (apply(edits), DONE));
     const removeUnder = (prefix: Path): Write => write(removalsUnder(host, prefix));

@@ -79,7 +79,7 @@ export class Key extends ExpiringKey<void> {
 
   /** Returns the path of any record that the key has. */
   #anyPath(): Path | undefined {
-    const { host, prefix } = this;
+    const { spaceHost: host, prefix } = this;
     const { live } = this.#transaction;
     const sample = live.plainKeys.isPlain(prefix) ? prefix + TYPE_BYTES.register : live.sampleOf(prefix);
     if (sample !== undefined && isPresent(sample, host.entries(sample), host.nowMs())) return sample;
@@ -93,8 +93,8 @@ export class Key extends ExpiringKey<void> {
 
   #types(): KeyType[] {
     const map = typed(this.prefix, 'map');
-    return [...groupsIn(this.host, this.prefix, () => map.length)].flatMap(([path]) =>
-      path === map ? Array.from(kindsIn(this.host, map), typeOfKind) : this.#typeAt(path),
+    return [...groupsIn(this.spaceHost, this.prefix, () => map.length)].flatMap(([path]) =>
+      path === map ? Array.from(kindsIn(this.spaceHost, map), typeOfKind) : this.#typeAt(path),
     );
   }
 
@@ -107,7 +107,7 @@ export class Key extends ExpiringKey<void> {
   // ---------------------------------------------------------------- contents
 
   get cell(): Cell {
-    return new Cell(this.host, this.prefix);
+    return new Cell(this.spaceHost, this.prefix);
   }
 
   /** Returns null if the key is empty. Throws if it has only other types. */
@@ -120,11 +120,11 @@ export class Key extends ExpiringKey<void> {
   field(bytes: Bytes): Cell {
     const name = nameOf(bytes);
     if (!isHashField(name)) throw new RedisError(`UNSUPPORTED hearsay reserves the field name ${quoted(bytes)}`);
-    return new Cell(this.host, fieldPrefix(typed(this.prefix, 'map'), name));
+    return new Cell(this.spaceHost, fieldPrefix(typed(this.prefix, 'map'), name));
   }
 
   write(edits: readonly Edit[]): void {
-    if (edits.length > 0) this.host.write(edits);
+    if (edits.length > 0) this.spaceHost.write(edits);
   }
 
   /** Removes all records, also hidden ones. `maySlice` says that the transaction does nothing else. */
@@ -160,7 +160,7 @@ export class Key extends ExpiringKey<void> {
 
   /** Call for a change that keeps the time to live. One that an app has given to the register becomes the key's deadline. */
   keepTtl(): void {
-    const isOwn = expiryOf(this.host.entries(typed(this.prefix, 'register'))) > this.host.nowMs();
+    const isOwn = expiryOf(this.spaceHost.entries(typed(this.prefix, 'register'))) > this.spaceHost.nowMs();
     if (isOwn) this.expire(this.ttlMs()!);
   }
 }

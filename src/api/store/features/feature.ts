@@ -5,7 +5,7 @@
  * A tab has its own files and agreement, which it only offers to the app. Their hooks run in the leader's space.
  *
  * Two features need no hook. Write rules are part of the replica's role, and live values attach as an `ImportedFeature`
- * (imported.ts) and subscribe to the space (src/api/access/space.ts).
+ * (src/api/access/imported.ts) and subscribe to the space.
  */
 import type { Path } from '../../../../crdts/encoding/path.ts';
 import type { Connection } from '../../../platform/transport/contract.ts';

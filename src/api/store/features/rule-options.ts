@@ -4,9 +4,9 @@ import type { OpenOptions } from '../../../runtime/options/options.ts';
 import { type AnyRule, isRule } from '../../../core/replica/rules/validation/rule.ts';
 import type { Platform } from '../platform.ts';
 import type { IndexesFeature } from '../../access/features.ts';
-import type { IndexedSpace } from '../../access/space.ts';
+import type { IndexedSpace } from '../../access/contract.ts';
 
-/** Returns the write rules, and the other options. Throws `InvalidOption`. */
+/** Returns the write rules, and the other options. Throws `InvalidOption`, `VersionMismatch`. */
 export function splitRules(options: OpenOptions): [rules: readonly AnyRule[], others: OpenOptions] {
   if (typeof options !== 'object' || options === null || !('validate' in options || 'withoutRules' in options))
     return [[], options];

@@ -13,7 +13,7 @@ import type { LocalSpace } from '../space/local-space.ts';
 export function startSchema(store: ApiStore, space: LocalSpace, rules: readonly AnyRule[]): KnownSchema {
   const known = new KnownSchema(
     space.replica.engine,
-    rules.flatMap((rule) => rule.describe?.() ?? []) as KnownCollection[],
+    rules.flatMap((rule) => rule.describeCollections?.() ?? []) as KnownCollection[],
   );
   setSchema(store, { known, publish: (source, collections) => space.node.write([publish(source, collections)]) });
   // A member without such rules leaves the record alone. It may be a command that has opened the directory.

@@ -15,13 +15,13 @@ import type { IndexSets } from '../../../core/replica/data/index-sets.ts';
 import type { Write } from '../../../runtime/node/write.ts';
 import type { ApiIndexes } from '../../types/api-indexes.ts';
 import type { SpaceFeatures, TrashFeature } from '../features/feature.ts';
-import { attachImported } from '../features/imported.ts';
 import { Skipped } from './relied-on.ts';
 import { Unwritten } from './unwritten.ts';
 import type { StoredRefusal } from '../../../core/cluster/notices.ts';
-import type { Subscriber } from '../../access/space.ts';
+import type { Subscriber } from '../../access/contract.ts';
 import { HearsayError } from '../../../../crdts/errors/error.ts';
 import type { PendingRemovals } from '../../../core/replica/data/pending-removals.ts';
+import { attachImported } from '../../access/imported.ts';
 
 /** What the store reports its changes to: the space's subscribers (subscribers.ts), or in a leader tab that tab's context. */
 export interface Observer

@@ -11,10 +11,11 @@ import { savedIdentity, UNSYNCED_KEY } from '../../../core/cluster/identity.ts';
 import { NODES, pathOfNode, recordOf } from '../../../core/cluster/node-record.ts';
 import { PendingRemovals } from '../../../core/replica/data/pending-removals.ts';
 import { isEvictionPending } from '../../../core/replica/leaves/saved-holding.ts';
-import { type LostEdit, lostEditsAt, unclaimedAmongLeftovers } from '../../../core/replica/outcomes/lost-rows.ts';
+import { lostEditsAt, unclaimedAmongLeftovers } from '../../../core/replica/outcomes/lost-rows.ts';
 import type { IndexStorage, ReplicaReader, StoreClock } from '../../access/replica.ts';
 import type { Observed } from './context.ts';
 import { unsentIn } from './withheld-items.ts';
+import type { UnclaimedEdit } from '../../../../crdts/rows/leftovers.ts';
 
 export class ObservedReader implements ReplicaReader {
   /** A mirror has a new engine after each frame, so that is never kept. */
@@ -143,7 +144,7 @@ export class ObservedReader implements ReplicaReader {
     return open;
   }
 
-  unclaimedEdits(map: Path): LostEdit[] {
+  unclaimedEdits(map: Path): UnclaimedEdit[] {
     return unclaimedAmongLeftovers(this.observed, map);
   }
 

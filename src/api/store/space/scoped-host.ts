@@ -7,7 +7,7 @@ import type { Lists } from '../../../../crdts/lists/list-counts.ts';
 import type { Entry } from '../../../../crdts/records/record.ts';
 import type { Edit } from '../../../../crdts/records/records.ts';
 import type { Write } from '../../../runtime/node/write.ts';
-import type { SharedSpace } from '../../access/space.ts';
+import type { SharedSpace } from '../../access/contract.ts';
 import type { ResolvedWriteOptions } from '../../types/hosts.ts';
 import { positions } from '../../writes/positions.ts';
 import type { SpaceContext } from './context.ts';

@@ -1,4 +1,4 @@
-/** The part of src/app's interface that all handles and views of a space share (src/api/access/space.ts), over the space's context. */
+/** The part of src/app's interface that all handles and views of a space share (src/api/access/contract.ts), over the space's context. */
 import type { Dots } from '../../../../crdts/causality/clock.ts';
 import type { Dot } from '../../../../crdts/causality/dot.ts';
 import type { Path } from '../../../../crdts/encoding/path.ts';
@@ -6,7 +6,7 @@ import type { Write } from '../../../runtime/node/write.ts';
 import type { FileAccess, TrashAccess } from '../../access/features.ts';
 import type { LocalItems, LocalState, Refusals, UnwrittenWork, Withheld } from '../../access/local.ts';
 import type { ReplicaReader } from '../../access/replica.ts';
-import type { SharedSpace, Subscriber } from '../../access/space.ts';
+import type { SharedSpace, Subscriber } from '../../access/contract.ts';
 import type { SpaceContext } from './context.ts';
 import { StoredState } from './local-state.ts';
 import { ObservedReader } from './observed-reader.ts';

@@ -38,7 +38,7 @@ import { type SpaceStocks, withShares } from './taking.ts';
 import type { ResolvedWriteOptions } from '../../types/hosts.ts';
 import type { HostOwner } from '../../../../crdts/handles/host-owner.ts';
 import { isShortage } from '../../../../crdts/stocks/stock-records.ts';
-import type { SharedSpace, SpaceAccess } from '../../access/space.ts';
+import type { SharedSpace, SpaceAccess } from '../../access/contract.ts';
 import { SharedContext } from './shared-space.ts';
 
 const NO_WRITE_OPTIONS: ResolvedWriteOptions = {};

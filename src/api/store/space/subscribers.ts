@@ -1,5 +1,5 @@
 /**
- * Tells the subscribers of a space of its changes (src/api/access/space.ts). There is one for each copy of hearsay that
+ * Tells the subscribers of a space of its changes (src/api/access/contract.ts). There is one for each copy of hearsay that
  * has live values in the space, so mostly one.
  *
  * Where the store is open, the engine announces each record that is about to change. A follower tab has no engine that
@@ -16,7 +16,7 @@ import {
   pathOfRecordKey,
 } from '../../../../crdts/engine/key-layout.ts';
 import type { Write } from '../../../runtime/node/write.ts';
-import type { Subscriber } from '../../access/space.ts';
+import type { Subscriber } from '../../access/contract.ts';
 import type { KeyHook, Observer, SpaceContext } from './context.ts';
 
 export class Subscribers implements Observer {

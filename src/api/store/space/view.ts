@@ -68,16 +68,16 @@ export class View extends Handles<Write, ScopedHost> {
 
   /** Like `Store.batch`, with this view's write options. */
   batch(compose: (view: this) => unknown): Write {
-    return unlessRepeated(this.host, this.#writeOptions, () => this.#batch(compose));
+    return unlessRepeated(this.spaceHost, this.#writeOptions, () => this.#batch(compose));
   }
 
   /** Like `Store.withStock`, with this view's write options. */
   withStock(compose: (view: this) => unknown): Write {
-    return this.host.taking(() => this.#batch(compose));
+    return this.spaceHost.taking(() => this.#batch(compose));
   }
 
   #batch(compose: (view: this) => unknown): Write {
-    return this.host.batch(() => compose(this));
+    return this.spaceHost.batch(() => compose(this));
   }
 }
 

@@ -90,7 +90,7 @@ export class Indexes {
     return this.#lookups.get(column)!;
   }
 
-  /** `group` must be one of the definition's `uniques`. */
+  /** `group` must be one of the definition's `uniqueGroups`. */
   lookupOfGroup(group: Group): Lookup {
     if (!this.#lookups.has(group)) this.#lookups.set(group, this.#newLookup(group));
     return this.#lookups.get(group)!;

@@ -211,11 +211,11 @@ export class Layout {
 }
 
 function indexOf(definition: Definition, declared: Sorts, number: number): Index {
-  const { columns, references, uniques, isOrdered, trash } = definition;
+  const { columns, references, uniqueGroups, isOrdered, trash } = definition;
   const sorts = withTies(declared, isOrdered);
   const names = sorts.map(([name]) => name);
   const parents = references.filter(({ column, onDelete }) => onDelete === 'cascade' && !names.includes(column.name));
-  const lastOfGroups = uniques
+  const lastOfGroups = uniqueGroups
     .filter((group) => group.every((name) => names.includes(name)))
     .map((group) => names.findLast((name) => group.includes(name)));
   const tail = [...parents.map(({ column }) => column.name), ...(trash ? [TRASHED] : [])];

@@ -18,7 +18,7 @@ import { wayOf } from './search.ts';
 import { CorruptIndex, type StoredSet } from './stored-set.ts';
 import { type Upkeep, upkeepIn } from './upkeep.ts';
 import type { IndexesFeature } from '../../../api/access/features.ts';
-import type { IndexedSpace } from '../../../api/access/space.ts';
+import type { IndexedSpace } from '../../../api/access/contract.ts';
 import type { ReplicaReader } from '../../../api/access/replica.ts';
 
 /** Reading a collection with fewer records costs about as much as using its index. */

@@ -11,7 +11,7 @@ import { SETS_MAX, sweep, today } from './catalog.ts';
 import { IndexManager, type IndexManagerHost } from './index-manager.ts';
 import type { Layout } from './layout.ts';
 import { throughStalls } from '../../../platform/system/stalled-waits.ts';
-import type { IndexedSpace, SharedSpace } from '../../../api/access/space.ts';
+import type { IndexedSpace, SharedSpace } from '../../../api/access/contract.ts';
 import type { ReplicaReader } from '../../../api/access/replica.ts';
 
 const upkeeps = new WeakMap<SharedSpace, Upkeep>();

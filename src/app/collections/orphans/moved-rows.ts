@@ -23,7 +23,7 @@ import { copyOfRow, type PartsOf } from './row-copy.ts';
 import { UndoneMoves } from './undone-moves.ts';
 import { coversKey } from '../../../core/cluster/prefixes.ts';
 import { copiesIn, copyIn, isReturned, type StoredCopy, storedCopy } from '../../local/moved-copies.ts';
-import type { SharedSpace } from '../../../api/access/space.ts';
+import type { SharedSpace } from '../../../api/access/contract.ts';
 
 /**
  * The limits on the copies of one collection. A row that is moved beyond them gets no copy, or an incomplete one.

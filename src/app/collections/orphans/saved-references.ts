@@ -16,7 +16,7 @@
  */
 import { Clock, clockFrom } from '../../../../crdts/causality/clock.ts';
 import type { LocalState } from '../../../api/access/local.ts';
-import type { SharedSpace } from '../../../api/access/space.ts';
+import type { SharedSpace } from '../../../api/access/contract.ts';
 
 type Kind = 'saved' | 'late' | 'chunks';
 

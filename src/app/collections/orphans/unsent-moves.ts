@@ -22,13 +22,13 @@ import type { Entry } from '../../../../crdts/records/record.ts';
 import type { Edit } from '../../../../crdts/records/records.ts';
 import { ID_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
 import { isEntered } from '../../../../crdts/causality/timestamp.ts';
-import { isProvisional } from '../../../api/store/space/provisional.ts';
 import type { Write } from '../../../runtime/node/write.ts';
 import { isCascading, parentIdOf, suffixOfReference } from '../../../core/schema/row-state.ts';
 import type { Reference } from '../schema/definition.ts';
 import { parentsOf } from '../relations/parents.ts';
 import type { Table } from '../reading/table.ts';
 import type { ReplicaReader } from '../../../api/access/replica.ts';
+import { isProvisional } from '../../../../crdts/causality/provisional.ts';
 
 /** The remembered moves are pruned when there are this many, and then whenever their number has doubled. */
 const PRUNED_FROM = 1_000;

@@ -9,7 +9,7 @@ import { sourceOf } from '../../live/source.ts';
 import { liveSpaceState, type MissingSpace, type SpaceState } from '../../live/space-state.ts';
 import { WeakCache } from '../../live/weak-cache.ts';
 import { localCollection } from '../collection.ts';
-import type { Definition } from '../schema/definition.ts';
+import { type Definition, isDefinition } from '../schema/definition.ts';
 import type { Fields } from '../schema/fields.ts';
 import { type Include, type Including, type Nothing, plansOfInclude, type RowWith } from './include.ts';
 import type { Includes } from './includes.ts';
@@ -51,7 +51,7 @@ export function queryAcross<F extends Fields, I extends Include = Nothing>(
 ): Live<RowsAcross<RowWith<F, I>>> {
   if (!Array.isArray(spaces) || !spaces.every((space) => typeof space?.name === 'string'))
     throw invalidOption('queryAcross() takes an array of spaces from store.space().');
-  if (!(definition?.columns instanceof Map))
+  if (!isDefinition(definition))
     throw invalidOption('queryAcross() takes spaces and the result of defineCollection().');
   const given = options as Options;
   const key = keyOfQuery([definition, options]);

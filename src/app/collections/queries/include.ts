@@ -1,5 +1,5 @@
 /** The option `include` of a query: what it adds to each row, and the types that follow. includes.ts keeps the values live. */
-import type { Definition, Reference } from '../schema/definition.ts';
+import { type Definition, type Reference, isDefinition } from '../schema/definition.ts';
 import type { Fields, Flat, Row } from '../schema/fields.ts';
 import { type CountOptions, planOf, planOfCount, type QueryOptions, type QueryPlan, whereIn } from './query-plan.ts';
 import { invalidOption } from './sorting.ts';
@@ -68,7 +68,7 @@ export function plansOfInclude(own: Definition, include: Include): IncludePlan[]
   if (typeof include !== 'object' || include === null || Array.isArray(include))
     throw invalidOption('include must be an object, such as { count: childCount(comments) }.');
   return Object.entries(include).map(([name, inclusion]) => {
-    if (!(inclusion?.definition?.columns instanceof Map))
+    if (!isDefinition(inclusion?.definition))
       throw invalidOption(`include.${name} must be parent(), children() or childCount() of a collection.`);
     if (name === 'id' || name === '__proto__' || own.columns.has(name))
       throw invalidOption(`include.${name} has the name of a field of ${own.name}. Choose another name.`);

@@ -10,6 +10,7 @@ import { isPlain, own } from '../schema/equality.ts';
 import type { Fields, Row } from '../schema/fields.ts';
 import { fieldValues } from './field-values.ts';
 import { type Problem, RowReader } from './rows.ts';
+import { checkNumber } from '../../../../crdts/handles/interface-number.ts';
 
 /** `position` sorts the rows of a manual order, by code unit. It is '' for a row that has none. */
 export type DecodedRow<F extends Fields = Fields> =
@@ -78,6 +79,7 @@ function decoderOf(definition: Shape): Decoder {
     throw new HearsayError('InvalidOption', 'Decoding a row needs the result of defineCollection().');
   let decoder = decoders.get(definition);
   if (decoder === undefined) {
+    checkNumber(definition, 'A collection');
     const decodedFields = [decodedField(ID, 'register'), decodedField(EDITED, 'flag'), decodedField(ORDER, 'register')];
     decodedFields.push(decodedField(TRASHED, 'register'), decodedField(PURGED, 'flag'));
     for (const { storedName, type } of definition.columns.values()) {

@@ -23,13 +23,13 @@ export function rowOfRecords(map: Path, records: Records): RowRecords {
 }
 
 export const rowAt = (source: Source, map: Path): RowRecords =>
-  source.rowAt?.(map) ?? rowOfRecords(map, source.scan(map, endOfPrefix(map)));
+  source.rowAt(map) ?? rowOfRecords(map, source.scan(map, endOfPrefix(map)));
 
 /** Yields all records of each key and type under a prefix of keys. Do not write records while iterating. */
 export function* rowsUnder(source: Source, prefix: Path): Generator<RowRecords, void> {
   const end = endOfPrefix(prefix);
   for (let start = prefix; ; ) {
-    const page = source.pageOfRows?.(start, end);
+    const page = source.pageOfRows(start, end);
     if (page === undefined) return yield* grouped(source.scan(start, end));
     if (page.length === 0) return;
     yield* page;

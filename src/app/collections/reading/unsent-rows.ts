@@ -4,7 +4,7 @@ import type { AppStore } from '../../../api/store/app-store.ts';
 import { hubOf } from '../../live/hub.ts';
 import { type Live, LiveValue, reportErrors } from '../../live/live.ts';
 import { sharedSet, type UnsentKeys, unsentKeysOf } from '../../live/unsent/unsent-keys.ts';
-import type { Definition } from '../schema/definition.ts';
+import { type Definition, isDefinition } from '../schema/definition.ts';
 import type { Fields } from '../schema/fields.ts';
 
 /** What decides which keys belong to a row. */
@@ -20,7 +20,7 @@ type RowKeys = Pick<Definition, 'name' | 'documents' | 'files'>;
  */
 export function unsentRows<F extends Fields>(store: AppStore, definition: Definition<F>): Live<ReadonlySet<string>> {
   const hub = hubOf(store);
-  if (!(definition?.columns instanceof Map))
+  if (!isDefinition(definition))
     throw new HearsayError('InvalidOption', 'unsentRows() takes a store and the result of defineCollection().');
   const { name, documents, files } = definition;
   const layout: RowKeys = { name, documents, files };

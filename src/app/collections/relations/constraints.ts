@@ -28,7 +28,7 @@ export function checkEdits(parts: Parts, kind: 'insert' | 'update', id: string, 
       : cycleIssue(parentsOf(hub).records, reference, id, parent);
     if (issue !== undefined) issues.push(issue);
   }
-  for (const group of definition.uniques) {
+  for (const group of definition.uniqueGroups) {
     const written = writtenValues(definition, group, kind, edits);
     const [field] = Object.keys(written);
     if (field === undefined || issues.some((issue) => issue.field === field)) continue;

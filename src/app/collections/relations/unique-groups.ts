@@ -40,9 +40,12 @@ export function writtenValues(
 }
 
 /** Returns the group that has exactly the fields of `values`. Throws `InvalidOption`. */
-export function groupOf({ name, uniques }: Shape & { readonly uniques: readonly Group[] }, values: Values): Group {
+export function groupOf(
+  { name, uniqueGroups }: Shape & { readonly uniqueGroups: readonly Group[] },
+  values: Values,
+): Group {
   const names = Object.keys(values ?? {});
-  const group = uniques.find((each) => isSameGroup(each, names));
+  const group = uniqueGroups.find((each) => isSameGroup(each, names));
   if (group !== undefined) return group;
   if (names.length === 1) throw invalidOption(`${names[0]} is not a unique field of ${name}.`);
   throw invalidOption(`[${names.join(', ')}] is not a unique group of ${name}.`);

@@ -37,12 +37,12 @@ export const claimsPlan = (definition: Definition, group: Group): QueryPlan =>
 
 export function liveDuplicates(parts: Parts): Live<readonly Duplicate<AnyRow>[]> {
   const { table } = parts;
-  const { uniques } = table.definition;
-  const sharers = uniques.map((group) => liveSharers(parts, group));
+  const { uniqueGroups } = table.definition;
+  const sharers = uniqueGroups.map((group) => liveSharers(parts, group));
   const cursor = table.cursor();
   let list: readonly Duplicate<AnyRow>[] | undefined;
   const read = (): Duplicate<AnyRow>[] =>
-    uniques.flatMap((fields, at) =>
+    uniqueGroups.flatMap((fields, at) =>
       sharers[at]!.get().flatMap((ids) => {
         const [winner, ...others] = ids.flatMap((id) => table.lend(id)?.row ?? []);
         return others.map((row) => ({ field: fields[0]!, fields, winner: winner!, row }));

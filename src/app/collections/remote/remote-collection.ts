@@ -15,9 +15,6 @@ import { Opaque } from '../../../../crdts/handles/opaque.ts';
 import { hasCode, HearsayError } from '../../../../crdts/errors/error.ts';
 import { Positions } from '../../../../crdts/lists/positions.ts';
 import { editOf, type FieldEdit, isId, isRecordEdit, refuseTakes } from '../../../../crdts/rows/row-layout.ts';
-import type { BatchOperation, RowOperation } from '../../../api/client/batch.ts';
-import type { ReadOptions, WriteOptions } from '../../../api/client/places.ts';
-import type { RemoteRows, RowWritten } from '../../../api/client/rows.ts';
 import type { Written } from '../../../api/types/responses.ts';
 import { withOwnSignal } from '../../../platform/system/abort.ts';
 import { checkedIds, checkHasTrash, newestFirst } from '../writing/trash.ts';
@@ -48,14 +45,28 @@ import { invalidOption } from '../queries/sorting.ts';
 import { ExactSum } from '../queries/sum.ts';
 import { warnOfUndefined } from '../queries/undefined-filter.ts';
 import type { Duplicate } from '../relations/unique.ts';
+import { checkNumber } from '../../../../crdts/handles/interface-number.ts';
+import type {
+  BatchOperation,
+  RowOperation,
+  ReadOptions,
+  WriteOptions,
+  RemoteRows,
+  RowWritten,
+} from '../../../api/client/index.ts';
 
 /** A `Client`, one of its spaces, or a session. */
 export interface Remote {
   readonly rows: RemoteRows;
 }
 
-export const isRemote = (owner: unknown): owner is Remote =>
-  typeof (owner as Partial<Remote> | undefined)?.rows?.inSession === 'function';
+/** Throws `VersionMismatch` for a client from a copy of hearsay with another interface. */
+export function isRemote(owner: unknown): owner is Remote {
+  const rows = (owner as Partial<Remote> | undefined)?.rows;
+  if (typeof rows?.inSession !== 'function') return false;
+  checkNumber(rows, 'The client');
+  return true;
+}
 
 /** A listing has no read quorum. */
 type ListOptions = Omit<ReadOptions, 'r'>;
@@ -201,7 +212,7 @@ export class RemoteCollection<F extends Fields> extends Opaque {
         'An insert with an idempotencyKey needs an id. Pass the same one each time.',
       );
     const row = this.#newRow(values);
-    return this.#rows.inOneTurn(async (turn) => {
+    return this.#rows.asOneCall(async (turn) => {
       // The node that writes must have the rows that this one refers to.
       const rows = this.definition.references.length > 0 ? turn.inSession() : turn;
       const { key, positions: placed } = await this.#toInsert(rows, row, { after, ...waitOf(copied) });
@@ -375,7 +386,7 @@ export class RemoteCollection<F extends Fields> extends Opaque {
     work: (rows: RemoteRows, options: WriteOptions) => Promise<Result>,
   ): Promise<Result> {
     const options = snapshotOfOptions(given);
-    return this.#rows.inOneTurn((turn) => work(turn.inSession(), options), options.signal);
+    return this.#rows.asOneCall((turn) => work(turn.inSession(), options), options.signal);
   }
 
   #operation(op: RowOperation['op'], id: string): RowOperation {

@@ -1,7 +1,5 @@
 /** Fetches over HTTP the rows that the row model asks for (src/core/schema/row-state.ts). A row that the caller may not read is not missing. */
 import { ID, isId, isTrashMark, PURGED, TRASHED } from '../../../../crdts/rows/row-layout.ts';
-import type { ReadOptions } from '../../../api/client/places.ts';
-import type { ListedRow, RemoteRows } from '../../../api/client/rows.ts';
 import {
   cascadingParentsOf,
   isCascading,
@@ -16,6 +14,7 @@ import { withOwnSignal } from '../../../platform/system/abort.ts';
 import type { Definition, Reference } from '../schema/definition.ts';
 import { canHave, missingFor } from '../relations/relations.ts';
 import type { IsMissing } from '../reading/rows.ts';
+import type { ReadOptions, ListedRow, RemoteRows } from '../../../api/client/index.ts';
 
 const fieldOf = (row: ListedRow | undefined, name: string, type: string): ListedRow['fields'][number] | undefined =>
   row?.fields.find((each) => each.field === name && each.type === type);

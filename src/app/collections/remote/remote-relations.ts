@@ -5,9 +5,6 @@
 import { hasCode, overLimit } from '../../../../crdts/errors/error.ts';
 import { addToGroup } from '../../../../crdts/ordered/groups.ts';
 import type { FieldEdit } from '../../../../crdts/rows/row-layout.ts';
-import type { BatchOperation, RowOperation } from '../../../api/client/batch.ts';
-import type { ReadOptions } from '../../../api/client/places.ts';
-import type { RemoteRows } from '../../../api/client/rows.ts';
 import { belongingKeysAt } from '../../../core/schema/belongings.ts';
 import {
   cycleIssue,
@@ -33,6 +30,7 @@ import { compareRaw } from '../queries/sorting.ts';
 import { claimsPlan, type Duplicate } from '../relations/unique.ts';
 import { groupOf, keyIn, valuesIn, writtenIn, writtenValues } from '../relations/unique-groups.ts';
 import type { Issue } from '../schema/validation.ts';
+import type { BatchOperation, RowOperation, ReadOptions, RemoteRows } from '../../../api/client/index.ts';
 
 /** That of `POST /v1/batch`. */
 const OPERATIONS_MAX = 1_000;
@@ -101,7 +99,7 @@ export class RemoteRelations {
   async duplicates(definition: Definition): Promise<readonly Duplicate<AnyRow>[]> {
     const table = this.#tableOf(definition);
     const duplicates: Duplicate<AnyRow>[] = [];
-    for (const fields of definition.uniques) {
+    for (const fields of definition.uniqueGroups) {
       const claims: AnyRow[] = [];
       await table.forEach(this.#rows, claimsPlan(definition, fields), this.#options, ({ row }) =>
         claims.push({ ...valuesIn(fields, row), id: row.id }),
@@ -140,7 +138,7 @@ export class RemoteRelations {
         if (issue !== undefined) issues.push(issue);
       }
     }
-    for (const group of definition.uniques) {
+    for (const group of definition.uniqueGroups) {
       const written = writtenValues(definition, group, kind, edits);
       const [field] = Object.keys(written);
       if (field === undefined || issues.some((issue) => issue.field === field)) continue;

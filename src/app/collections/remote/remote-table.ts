@@ -6,8 +6,6 @@
 import { elementPath, type Path } from '../../../../crdts/encoding/path.ts';
 import { ID, isId, ORDER, suffixOf, TRASHED } from '../../../../crdts/rows/row-layout.ts';
 import type { Value } from '../../../../crdts/encoding/value.ts';
-import type { ReadOptions } from '../../../api/client/places.ts';
-import type { ListedRow, RemoteRows, RowPageOptions } from '../../../api/client/rows.ts';
 import { share } from '../../live/sharing.ts';
 import { withOwnSignal } from '../../../platform/system/abort.ts';
 import type { Definition, Reference } from '../schema/definition.ts';
@@ -31,6 +29,7 @@ import {
   warnOfProblem,
 } from '../reading/rows.ts';
 import { compareRaw } from '../queries/sorting.ts';
+import type { ReadOptions, ListedRow, RemoteRows, RowPageOptions } from '../../../api/client/index.ts';
 
 /** The readings (readings.ts) of the rows that were read longest ago are forgotten beyond this number. */
 const READINGS_ROWS_MAX = 10_000;

@@ -1,8 +1,8 @@
 /** Copies the arguments of a call that reads them only after a request, when the caller may have changed them. */
 import { ID } from '../../../../crdts/rows/row-layout.ts';
-import type { WriteOptions } from '../../../api/client/places.ts';
 import { isPlain } from '../schema/equality.ts';
 import { AsInput } from '../schema/fields.ts';
+import type { WriteOptions } from '../../../api/client/index.ts';
 
 /** Deeper than any value that can be stored. */
 const DEPTH_MAX = 256;

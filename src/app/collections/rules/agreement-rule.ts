@@ -1,5 +1,5 @@
 /** The rule that opens agreed keys, locks and queues to users. src/runtime/agreement/ruled-gateway.ts applies it. */
-import type { AgreementCall, BatchRule } from '../../../core/replica/rules/validation/rule.ts';
+import { type AgreementCall, type BatchRule, numberedRule } from '../../../core/replica/rules/validation/rule.ts';
 import { invalidOption } from '../queries/sorting.ts';
 
 export type { AgreementCall };
@@ -13,5 +13,5 @@ export type { AgreementCall };
  */
 export function allowAgreement(allows: (call: AgreementCall) => boolean | string): BatchRule {
   if (typeof allows !== 'function') throw invalidOption('allowAgreement() takes a function.');
-  return { judgeBatch: () => [], allowsCall: allows };
+  return numberedRule({ questionsAbout: () => [], allowsCall: allows });
 }

@@ -190,7 +190,7 @@ export class ProposedRow {
     return this.#decoder.decode(this.id, this.#map, records);
   }
 
-  #existsIn({ records }: SpaceReader): boolean {
+  #existsIn({ recordHost: records }: SpaceReader): boolean {
     return existsIn(records, this.#map) && !hasOutlivedDelete(records, this.#map);
   }
 

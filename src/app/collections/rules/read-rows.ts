@@ -16,7 +16,7 @@ import { indexNotReady, type PathEntries, type SpaceReader } from '../../../core
 import { mapAt, possibleMapAt } from '../../../core/schema/row-records.ts';
 import { isErased, isMissing } from '../../../core/schema/row-state.ts';
 import { columnIn, type Condition, conditionsOf, equality, meetsAll } from '../queries/conditions.ts';
-import type { Definition } from '../schema/definition.ts';
+import { type Definition, isDefinition } from '../schema/definition.ts';
 import type { Fields, Row } from '../schema/fields.ts';
 import { Filter, type Match } from '../queries/filter.ts';
 import { allCandidates } from '../indexes/candidates.ts';
@@ -30,6 +30,7 @@ import { rowOfRecords } from '../reading/row-records.ts';
 import { type AnyRow, RowReader } from '../reading/rows.ts';
 import { BINARY } from '../queries/sorting.ts';
 import { readingOf } from '../schema/validation.ts';
+import { checkNumber, hasNumber } from '../../../../crdts/handles/interface-number.ts';
 
 /** Testing this many decoded rows takes about as long as reading one record. */
 const ROWS_PER_READ = 20;
@@ -69,7 +70,8 @@ export function readRows<F extends Fields>(
   definition: Definition<F>,
   options?: ReadRowsOptions,
 ): ReadRows<F> {
-  if (reader?.records === undefined || !(definition?.columns instanceof Map))
+  if (reader?.judging !== undefined) checkReader(reader);
+  if (reader?.recordHost === undefined || !isDefinition(definition))
     throw new HearsayError('InvalidOption', "readRows() takes a rule's reader and the result of defineCollection().");
   const rows = validatedRows(reader, definition, options?.includesTrash === true ? 'restorable' : 'shown');
   const matching = (where: RowFilter<F>): Iterable<Row<F>> =>
@@ -94,7 +96,7 @@ export const storedRowsWith = (reader: SpaceReader, definition: Definition, wher
 ];
 
 export const recordsOf = (reader: SpaceReader, map: Path): PathEntries[] => [
-  ...reader.records.scan(map, endOfPrefix(map)),
+  ...reader.recordHost.scan(map, endOfPrefix(map)),
 ];
 
 function conditionsIn(definition: Definition, where: object): Condition[] {
@@ -146,7 +148,7 @@ class ValidatedRows {
     this.#definition = definition;
     this.#prefix = keysPrefix(`${definition.name}/`);
     const isAbsent = shows === 'shown' ? isMissing : isErased;
-    const test = missingFor(definition, (parent, id) => isAbsent(snapshotOf(reader.records), parent, id));
+    const test = missingFor(definition, (parent, id) => isAbsent(snapshotOf(reader.recordHost), parent, id));
     const shape = shows === 'shown' ? definition : { columns: definition.columns };
     this.#decoder = new RowReader(shape, undefined, shows === 'stored' ? undefined : test);
   }
@@ -188,7 +190,7 @@ class ValidatedRows {
   #scan(): RowBuckets {
     if (this.#scanned !== undefined) return this.#scanned;
     const byKey = new Map<string, PathEntries[]>();
-    for (const record of this.#reader.records.scan(this.#prefix, endOfPrefix(this.#prefix))) {
+    for (const record of this.#reader.recordHost.scan(this.#prefix, endOfPrefix(this.#prefix))) {
       const key = nameAt(record[0], 0);
       addToGroup(byKey, key, record);
     }
@@ -269,7 +271,7 @@ class ValidatedRows {
     if (column?.type !== 'register') return name === 'id' ? id : this.#known(id)?.[name];
     const map = possibleMapAt(`${this.#definition.name}/${id}`);
     if (map === undefined) return undefined;
-    const { records } = this.#reader;
+    const { recordHost: records } = this.#reader;
     const path = map + suffixOf(column.storedName, 'register');
     const input = readStored(path, () => registerValue(records.entries(path), records.nowMs()));
     return (readingOf(column, input) ?? readingOf(column, undefined))?.output;
@@ -286,3 +288,15 @@ function inKeyOrder(ids: readonly string[]): string[] {
 /** A rule must not wait for an index that it cannot use. */
 const mayFit = ({ indexes }: Definition, conditions: readonly Condition[]): boolean =>
   conditions.some(({ name, values, bound }) => (values ?? bound) && indexes.some(([first]) => first?.[0] === name));
+
+/** A member cannot tell at its start that an app's own function calls `readRows`. The batch waits, because its writer is not at fault. */
+function checkReader(reader: SpaceReader): void {
+  try {
+    checkNumber(reader, "A rule's reader");
+  } catch (error) {
+    reader.judging.awaitsIndex = true;
+    // A member of 0.6.0 does not log the error of a batch that waits.
+    if (!hasNumber(reader)) console.error((error as Error).message);
+    throw error;
+  }
+}

@@ -64,7 +64,7 @@ export function checkNotMoved(row: ProposedRow, batch: ProposedBatch): true | st
 function hasLeft(row: ProposedRow, reference: Reference, { after }: SpaceReader): boolean {
   const change = changeOf(row, reference);
   if (change === undefined) return false;
-  if (parentIdOf(snapshotOf(after.records), reference, row.id) !== undefined) return true;
+  if (parentIdOf(snapshotOf(after.recordHost), reference, row.id) !== undefined) return true;
   // The reference is empty. That alone proves no concurrent edit, because a leaf also repeats its own removals
   // (row-delete.ts). Only a concurrent edit leaves the flag `~edited` after the delete.
   return rivals(change.before, 0).length === 0 && isEdited(after, row);
@@ -73,7 +73,7 @@ function hasLeft(row: ProposedRow, reference: Reference, { after }: SpaceReader)
 /** True if the batch deletes a row of `definition` other than `row` and its own children. */
 function deletesRowOf(definition: Definition, row: ProposedRow, { reader, changes }: ProposedBatch): boolean {
   const prefix = keysPrefix(`${definition.name}/`);
-  const goesWithRow = isBelow(snapshotOf(reader.records), `${row.definition.name}/${row.id}`);
+  const goesWithRow = isBelow(snapshotOf(reader.recordHost), `${row.definition.name}/${row.id}`);
   return changes
     .filter((change) => change.path.startsWith(prefix) && change.path.endsWith(ID_SUFFIX) && isRemoval(change))
     .some(({ path }) => !goesWithRow(definition, nameAt(path, 0).slice(definition.name.length + 1)));
@@ -82,7 +82,7 @@ function deletesRowOf(definition: Definition, row: ProposedRow, { reader, change
 const changeOf = ({ definition, id, changes }: ProposedRow, reference: Reference): Change | undefined =>
   changes.find(({ path }) => path === mapOf(definition, id) + suffixOfReference(reference));
 
-export const isEdited = ({ records }: SpaceReader, { definition, id }: ProposedRow): boolean =>
+export const isEdited = ({ recordHost: records }: SpaceReader, { definition, id }: ProposedRow): boolean =>
   ofKind(records.entries(mapOf(definition, id) + EDITED_SUFFIX), 'live').length > 0;
 
 /**
@@ -135,7 +135,7 @@ function isRestored(row: ProposedRow, { reader, restoreOf }: ProposedBatch, allo
   const changes = valuesOf(row);
   if (restoreOf === undefined || changes.length === 0) return false;
   return parentsIn(reader.after, row).some(([{ parent }, id]) => {
-    const restores = hasId(snapshotOf(reader.after.records), parent, id)
+    const restores = hasId(snapshotOf(reader.after.recordHost), parent, id)
       ? changes.map(({ path }) => restoreOf(path, mapOf(parent, id)))
       : [undefined];
     return restores.every((restore) => restore !== undefined && (restore.isExact || allowsInexact));
@@ -147,11 +147,11 @@ function isRefilled(row: ProposedRow, { reader, restoreOf }: ProposedBatch): boo
   const isIt = (change: Change): boolean => {
     const { path, before } = change;
     const reference = clearingAt(row, path);
-    const id = reference && parentIdOf(snapshotOf(reader.after.records), reference, row.id);
+    const id = reference && parentIdOf(snapshotOf(reader.after.recordHost), reference, row.id);
     if (
       id === undefined ||
       rivals(before, 0).length > 0 ||
-      !hasId(snapshotOf(reader.after.records), reference!.parent, id)
+      !hasId(snapshotOf(reader.after.recordHost), reference!.parent, id)
     )
       return false;
     return restoreOf?.wasClearedWith(change, mapOf(reference!.parent, id)) === true;
@@ -171,7 +171,10 @@ const isUnique = (row: ProposedRow, batch: ProposedBatch): boolean =>
   [...row.outcomes()].every(({ row: after }) => checkUnique(row, after, batch) === true);
 
 /** Returns the cascading parents. In a cycle it returns none: the rows would answer for each other, and no function would be asked. */
-function parentsIn({ records }: SpaceReader, { definition, id }: ProposedRow): (readonly [Reference, string])[] {
+function parentsIn(
+  { recordHost: records }: SpaceReader,
+  { definition, id }: ProposedRow,
+): (readonly [Reference, string])[] {
   if (leadsToCycle(snapshotOf(records), definition, id)) return [];
   return definition.references.filter(isCascading).flatMap((reference) => {
     const parent = parentIdOf(snapshotOf(records), reference, id);
@@ -184,7 +187,7 @@ function parentsIn({ records }: SpaceReader, { definition, id }: ProposedRow): (
  * them that were concurrent with its delete would be refused (`checkParents`).
  */
 const isErasedAfter = ({ after }: SpaceReader, definition: Definition, id: string): boolean =>
-  isErased(snapshotOf(after.records), definition, id);
+  isErased(snapshotOf(after.recordHost), definition, id);
 
 /** Refuses a value in an orphan, which nobody would see, and a move that closes a cycle. A clearing reference to a missing row does no harm. */
 export function checkParents(row: ProposedRow, after: AnyRow, { reader, restoreOf }: ProposedBatch): true | string {
@@ -196,7 +199,7 @@ export function checkParents(row: ProposedRow, after: AnyRow, { reader, restoreO
     if (parent === undefined) continue;
     if (isErasedAfter(reader, reference.parent, parent)) return ORPHAN_REASON;
     const isMove = before !== null && before.row[field] !== parent;
-    const issue = isMove ? cycleIssue(snapshotOf(reader.after.records), reference, id, parent) : undefined;
+    const issue = isMove ? cycleIssue(snapshotOf(reader.after.recordHost), reference, id, parent) : undefined;
     if (issue !== undefined) return `Invalid row for ${definition.name}: ${describe([issue])}.`;
   }
   return true;
@@ -205,7 +208,7 @@ export function checkParents(row: ProposedRow, after: AnyRow, { reader, restoreO
 /** A row that has a duplicate already may keep its value. An orphan's value is taken, because its parent may return. */
 export function checkUnique(row: ProposedRow, after: AnyRow, { reader }: ProposedBatch): true | string {
   const { definition, before } = row;
-  const issues = definition.uniques.flatMap((group) => {
+  const issues = definition.uniqueGroups.flatMap((group) => {
     const changed = group.find((name) => before === null || !isSame(before.row[name], after[name]));
     if (changed === undefined || !isClaim(group, after)) return [];
     const claimants = storedRowsWith(reader.after, definition, valuesIn(group, after));
@@ -214,7 +217,7 @@ export function checkUnique(row: ProposedRow, after: AnyRow, { reader }: Propose
     return takenIssue(
       group,
       changed,
-      hiddenAs(snapshotOf(reader.after.records), definition, claimant.id) === 'trashed',
+      hiddenAs(snapshotOf(reader.after.recordHost), definition, claimant.id) === 'trashed',
     );
   });
   return issues.length === 0 || `Invalid row for ${definition.name}: ${describe(issues)}.`;

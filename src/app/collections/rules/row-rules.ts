@@ -27,8 +27,14 @@ import { EDITED_SUFFIX, ORDER } from '../../../../crdts/rows/row-layout.ts';
 import { stockRecordAt } from '../../../../crdts/stocks/stock-path.ts';
 import type { AppClaims, Grant } from '../../../core/cluster/grants.ts';
 import type { SpaceReader } from '../../../core/replica/rules/validation/reader.ts';
-import type { BatchRule, Change, ProposedBatch, Question } from '../../../core/replica/rules/validation/rule.ts';
-import type { Column, Definition } from '../schema/definition.ts';
+import {
+  type BatchRule,
+  type Change,
+  type ProposedBatch,
+  type Question,
+  numberedRule,
+} from '../../../core/replica/rules/validation/rule.ts';
+import { type Column, type Definition, isDefinition } from '../schema/definition.ts';
 import type { Fields, Row } from '../schema/fields.ts';
 import { keepIndexes } from '../indexes/member-indexes.ts';
 import { describeCollection } from '../schema-description/describe.ts';
@@ -132,7 +138,7 @@ export function rowRules<F extends Fields>(
   rules: RowRules<F>,
   { isUnderAnyPrefix = true, allowsInexactRestores = false }: RowRulesOptions = {},
 ): BatchRule {
-  if (!(definition?.columns instanceof Map) || typeof rules !== 'object' || rules === null)
+  if (!isDefinition(definition) || typeof rules !== 'object' || rules === null)
     throw new HearsayError('InvalidOption', 'rowRules() takes a definition and { insert, update, delete }.');
   for (const [name, rule] of Object.entries(rules))
     if (!Object.hasOwn(PARTICIPLES, name) || (rule !== undefined && typeof rule !== 'function'))
@@ -141,16 +147,16 @@ export function rowRules<F extends Fields>(
         `Invalid row rule ${name}. Pass the functions insert, update, delete and restore.`,
       );
   const decoder = new RowDecoder(definition);
-  return {
+  return numberedRule<BatchRule>({
     needsRestores: rules.restore !== undefined || definition.references.length > 0,
     definitions: [definition],
     keepIndexes,
-    describe: () => [describeCollection(definition, { isUnderAnyPrefix, hasRowRules: true })],
-    judgeBatch(batch) {
+    describeCollections: () => [describeCollection(definition, { isUnderAnyPrefix, hasRowRules: true })],
+    questionsAbout(batch) {
       const rows = proposedRows(decoder, batch.changes, batch.reader, isUnderAnyPrefix);
       return new RowChecker(definition, rules as RowRules<Fields>, batch, allowsInexactRestores).questions(rows);
     },
-  };
+  });
 }
 
 /** Validates the rows of one collection in one batch. An answer is whatever the app's function returned. */

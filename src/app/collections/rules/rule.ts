@@ -1,10 +1,11 @@
 /** Turns the schema of a collection into a write rule for members. */
-import type { ProposedWrite, Rule } from '../../../core/replica/rules/validation/rule.ts';
+import { type ProposedWrite, type Rule, numberedRule } from '../../../core/replica/rules/validation/rule.ts';
 import { isPosition } from '../../../../crdts/lists/positions.ts';
 import { EDITED, ID, ORDER, PURGED, TRASHED } from '../../../../crdts/rows/row-layout.ts';
-import type { Definition } from '../schema/definition.ts';
+import { type Definition, isDefinition } from '../schema/definition.ts';
 import { describeCollection } from '../schema-description/describe.ts';
 import { describe, type Issue, validate } from '../schema/validation.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 
 export interface SchemaRuleOptions {
   /** Also checks the rows of `definition.under(prefix)`, for every prefix that ends with a slash. Default: true. */
@@ -31,6 +32,8 @@ export function schemaRule(
   definition: Definition,
   { isUnderAnyPrefix = true, isStrict = false }: SchemaRuleOptions = {},
 ): Rule {
+  if (!isDefinition(definition))
+    throw new HearsayError('InvalidOption', 'schemaRule() takes the result of defineCollection().');
   const { name } = definition;
   const rule: Rule = (write) => {
     const slash = write.key.lastIndexOf('/');
@@ -40,7 +43,11 @@ export function schemaRule(
     const issues = issuesOf(definition, write.key.slice(slash + 1), write, isStrict);
     return issues.length === 0 || `Invalid row for ${name}: ${describe(issues)}.`;
   };
-  return Object.assign(rule, { describe: () => [describeCollection(definition, { isUnderAnyPrefix, isStrict })] });
+  return numberedRule(
+    Object.assign(rule, {
+      describeCollections: () => [describeCollection(definition, { isUnderAnyPrefix, isStrict })],
+    }),
+  );
 }
 
 function issuesOf(

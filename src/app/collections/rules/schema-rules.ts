@@ -27,10 +27,11 @@ import {
   proposedWrites,
   type Question,
   type Rule,
+  numberedRule,
 } from '../../../core/replica/rules/validation/rule.ts';
 import { writesIn } from '../../../core/replica/stock/stock-validation.ts';
 import type { KnownCollection } from '../../../core/schema/description.ts';
-import type { Definition } from '../schema/definition.ts';
+import { type Definition, isDefinition } from '../schema/definition.ts';
 import type { Fields } from '../schema/fields.ts';
 import { keepIndexes } from '../indexes/member-indexes.ts';
 import { describeCollection } from '../schema-description/describe.ts';
@@ -40,7 +41,6 @@ import { schemaRule, type SchemaRuleOptions } from './rule.ts';
 import {
   type Area,
   contains,
-  isDefinition,
   isRecord,
   isSchema,
   type RowKey,
@@ -111,7 +111,7 @@ export function defineRules<E extends SchemaEntries>(
   checkFlags('defineRules()', { ...options });
   const unknown = Object.keys(rules).find((name) => !Object.hasOwn(schema.entries, name));
   if (unknown !== undefined) throw invalidOption(`There are rules for ${unknown}, but the schema has no such entry.`);
-  return [new SchemaChecker(schema, rules, options.allowsOtherSpaces ?? false)];
+  return [numberedRule(new SchemaChecker(schema, rules, options.allowsOtherSpaces ?? false))];
 }
 
 interface ValidatedCollection {
@@ -153,7 +153,7 @@ class SchemaChecker implements BatchRule {
     this.scope = { spaces: schema.spaces, allowsOtherSpaces };
   }
 
-  describe(): KnownCollection[] {
+  describeCollections(): KnownCollection[] {
     return this.#collections.map(({ definition, isUnderAnyPrefix, isStrict }) =>
       describeCollection(definition, {
         spaces: this.scope.spaces,
@@ -165,7 +165,7 @@ class SchemaChecker implements BatchRule {
     );
   }
 
-  *judgeBatch(batch: ProposedBatch): Generator<Question> {
+  *questionsAbout(batch: ProposedBatch): Generator<Question> {
     const { changes, space } = batch;
     const scopes = batch.rules.flatMap(scopeOf);
     const best = Math.max(...scopes.map(({ spaces }) => matchLength(spaces, space)));
@@ -178,7 +178,7 @@ class SchemaChecker implements BatchRule {
     if (matchLength(this.scope.spaces, space) < best) return;
     for (const change of changes) yield { path: change.path, ask: () => this.#checkPlace(change, batch) };
     for (const [path, write] of writesIn(batch)) yield { path, ask: () => this.#checkValue(write, batch) };
-    for (const { rows } of this.#collections) yield* rows.judgeBatch(batch);
+    for (const { rows } of this.#collections) yield* rows.questionsAbout(batch);
   }
 
   #checkPlace(change: Change, batch: ProposedBatch): true | string {

@@ -58,7 +58,7 @@ export function isTrashRemains(row: ProposedRow, change: Change): boolean {
 export function checkPurge(row: ProposedRow, batch: ProposedBatch): true | string {
   const { definition, id, before } = row;
   const { after } = batch.reader;
-  const [rows, rowsAfter] = [snapshotOf(batch.reader.records), snapshotOf(after.records)];
+  const [rows, rowsAfter] = [snapshotOf(batch.reader.recordHost), snapshotOf(after.recordHost)];
   const flag = changeAt(row, PURGED_SUFFIX);
   if (row.existsAfter && flag !== undefined) return BEING_PURGED;
   const mark = row.existsAfter && definition.trash ? changeAt(row, TRASHED_SUFFIX) : undefined;

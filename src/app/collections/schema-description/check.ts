@@ -3,8 +3,6 @@
  * read page by page and validated here, because only this process has the new validators.
  */
 import { HearsayError, hasCode } from '../../../../crdts/errors/error.ts';
-import type { Client } from '../../../api/client/client.ts';
-import type { ListedRow, RemoteRows } from '../../../api/client/rows.ts';
 import { Catalog, type DescribedCollection } from '../../../core/schema/catalog.ts';
 import type { CollectionDescription, KnownCollection } from '../../../core/schema/description.ts';
 import { hasId, hasTrashMark } from '../remote/remote-parents.ts';
@@ -13,6 +11,7 @@ import { definitionsIn, isSchema } from '../schema/schema.ts';
 import { type Difference, differencesOf, removalOf } from './differences.ts';
 import { Prober } from './probes.ts';
 import { describeAll, readSchema, type SchemaInput } from './publish.ts';
+import type { Client, ListedRow, RemoteRows } from '../../../api/client/index.ts';
 
 export interface SchemaChange {
   readonly collection: string;

@@ -31,7 +31,7 @@ export interface Usage {
 }
 
 export function describeCollection(definition: Definition, usage: Usage = {}): KnownCollection {
-  const { name, isOrdered, trash, uniques, documents, files } = definition;
+  const { name, isOrdered, trash, uniqueGroups, documents, files } = definition;
   const columns = [...definition.columns.values()];
   return {
     description: {
@@ -43,7 +43,7 @@ export function describeCollection(definition: Definition, usage: Usage = {}): K
       ...(isOrdered && { isOrdered }),
       ...(trash && { trash }),
       fields: columns.map((column) => describeField(definition, column)),
-      uniques,
+      uniques: uniqueGroups,
       documents,
       files,
     },

@@ -1,7 +1,6 @@
 /** Finds the stored rows that a difference between two versions concerns (differences.ts). A trashed row counts, because it may be restored. */
 import { ID, TRASHED } from '../../../../crdts/rows/row-layout.ts';
 import type { Value } from '../../../../crdts/encoding/value.ts';
-import type { ListedRow, RemoteRows } from '../../../api/client/rows.ts';
 import type { DescribedCollection } from '../../../core/schema/catalog.ts';
 import type { FieldDescription } from '../../../core/schema/description.ts';
 import { isFilled } from '../../../core/schema/row-checks.ts';
@@ -9,6 +8,7 @@ import { isAbsent, placeOf } from '../../../core/schema/row-state.ts';
 import { keyOf } from '../schema/equality.ts';
 import { hasTrashMark, listedRows } from '../remote/remote-parents.ts';
 import { type Probe, twinIn } from './differences.ts';
+import type { ListedRow, RemoteRows } from '../../../api/client/index.ts';
 
 /** Some rows of one collection, with both of its versions. */
 export interface RowsToProbe {

@@ -1,13 +1,13 @@
 /** Reads and publishes the description of a schema through a client. `hearsay schema` uses it. */
-import type { Client } from '../../../api/client/client.ts';
 import { publishedCollections } from '../../../api/client/schema.ts';
 import { toJson } from '../../../api/http/json.ts';
 import type { PublishedCollection } from '../../../api/types/api-schema.ts';
 import type { KnownCollection } from '../../../core/schema/description.ts';
-import type { Definition } from '../schema/definition.ts';
-import { definitionsIn, isDefinition, isSchema, type Schema } from '../schema/schema.ts';
+import { type Definition, isDefinition } from '../schema/definition.ts';
+import { definitionsIn, isSchema, type Schema } from '../schema/schema.ts';
 import { invalidOption } from '../queries/sorting.ts';
 import { describeCollection } from './describe.ts';
+import type { Client } from '../../../api/client/index.ts';
 
 export type SchemaInput = Schema | Definition | readonly (Schema | Definition)[];
 

@@ -12,7 +12,7 @@
  * `~edited` sorts after `id`, so an import that is cut into batches never shows it first.
  *
  * These field names are stored and replicated, so they must not change. A definition may be passed to another copy of
- * the package (`isDefinition` in schema.ts), which reads its members by name, also those marked as internal.
+ * hearsay, so its members are part of the numbered interface, also those marked as internal.
  */
 import { Opaque } from '../../../../crdts/handles/opaque.ts';
 import { HearsayError } from '../../../../crdts/errors/error.ts';
@@ -38,6 +38,7 @@ import { allGroups, canLookUp, checkedGroups, isSameGroup } from '../relations/u
 import { describe } from './validation.ts';
 import type { Validator } from './validator.ts';
 import { mayHaveText } from './value-kinds.ts';
+import { numbered, checkNumber } from '../../../../crdts/handles/interface-number.ts';
 
 export interface DefinitionOptions<F extends Fields = Record<never, never>> {
   /** Keeps the rows in a manual order, which `move` changes. Default: false, which sorts them by id. */
@@ -92,6 +93,10 @@ interface Origin {
 }
 
 export class Definition<F extends Fields = Fields> extends Opaque {
+  static {
+    numbered(this.prototype, 'A collection', 'uniques');
+  }
+
   /** The keys of the rows start with this name and a slash. */
   readonly name: string;
   readonly fields: F;
@@ -113,7 +118,7 @@ export class Definition<F extends Fields = Fields> extends Opaque {
   /** Internal: the option, so that a definition can stand for its options. */
   readonly unique: readonly (readonly string[])[];
   /** Internal: the names of the fields of every unique group. A field in `unique()` is a group of one. */
-  readonly uniques: readonly (readonly string[])[];
+  readonly uniqueGroups: readonly (readonly string[])[];
   /** Internal: the references of this collection's rows. */
   readonly references: readonly Reference[];
   readonly #options: DefinitionOptions<Fields>;
@@ -157,7 +162,7 @@ export class Definition<F extends Fields = Fields> extends Opaque {
       throw invalid(`The option title of ${name} must be the name of one of its text fields.`);
     const unique = checkedGroups(this, options.unique ?? []);
     this.unique = unique;
-    this.uniques = allGroups(this, unique);
+    this.uniqueGroups = allGroups(this, unique);
     if (!Array.isArray(indexes)) throw invalid(`The indexes of ${name} must be an array.`);
     this.indexVersion = indexVersion;
     this.indexes = this.#withImplied(indexes.map((index: OrderBy<Fields>) => this.#checkedIndex(index)));
@@ -207,10 +212,10 @@ export class Definition<F extends Fields = Fields> extends Opaque {
 
   #withImplied(declared: readonly Sorts[]): Sorts[] {
     const indexes = [...declared];
-    const isUnique = (name: string): boolean => this.uniques.some((group) => isSameGroup(group, [name]));
+    const isUnique = (name: string): boolean => this.uniqueGroups.some((group) => isSameGroup(group, [name]));
     const singles = [...this.columns.values()].filter(({ name, reference }) => reference ?? isUnique(name));
     // Groups come first, because the index of [task, label] also serves the reference `task`.
-    for (const names of [...this.uniques.filter(({ length }) => length > 1), ...singles.map(({ name }) => [name])])
+    for (const names of [...this.uniqueGroups.filter(({ length }) => length > 1), ...singles.map(({ name }) => [name])])
       if (!indexes.some((sorts) => canLookUp(this, sorts, names))) indexes.push(names.map((name) => [name, 'asc']));
     const order = this.isOrdered && !declared.some(({ length }) => length === 0) ? [[]] : [];
     return [...indexes, ...order];
@@ -248,6 +253,13 @@ export class Definition<F extends Fields = Fields> extends Opaque {
     if (decoded.status === 'valid') return { id, row: decoded.row };
     return decoded.row === undefined ? { id, reason: describe(decoded.issues) } : { id, row: decoded.row };
   }
+}
+
+/** A definition may come from another copy of hearsay. Throws `VersionMismatch` if that has another interface. */
+export function isDefinition(value: unknown): value is Definition {
+  if (!(Object(value).columns instanceof Map)) return false;
+  checkNumber(value as object, 'A collection');
+  return true;
 }
 
 /**

@@ -5,8 +5,9 @@
  * No two entries overlap, so a key belongs to at most one. Like a definition, a schema belongs to no store.
  */
 import { Opaque } from '../../../../crdts/handles/opaque.ts';
-import type { Definition } from './definition.ts';
+import { type Definition, isDefinition } from './definition.ts';
 import { invalidOption } from '../queries/sorting.ts';
+import { checkNumber } from '../../../../crdts/handles/interface-number.ts';
 
 /**
  * A collection, a Yjs or Automerge document, the files under a prefix, one key of any type, or all keys under a prefix.
@@ -106,9 +107,12 @@ export function defineSchema<E extends SchemaEntries>(entries: E, options: Schem
   return schema;
 }
 
-/** A schema or a definition may come from another copy of the package. */
-export const isSchema = (value: unknown): value is Schema => Array.isArray(Object(value).areas);
-export const isDefinition = (value: unknown): value is Definition => Object(value).columns instanceof Map;
+/** Throws like `isDefinition`. */
+export function isSchema(value: unknown): value is Schema {
+  if (!Array.isArray(Object(value).areas)) return false;
+  checkNumber(value as object, 'A schema');
+  return true;
+}
 
 export const definitionsIn = ({ entries }: Schema): Definition[] => Object.values(entries).filter(isDefinition);
 

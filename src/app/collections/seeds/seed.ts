@@ -24,13 +24,12 @@ import { unrecorded } from '../../live/unrecorded.ts';
 import { type Parts, partsOf } from '../parts.ts';
 import { invalidOption } from '../queries/sorting.ts';
 import { checkEdits } from '../relations/constraints.ts';
-import type { Definition } from '../schema/definition.ts';
+import { type Definition, isDefinition } from '../schema/definition.ts';
 import type { Fields, Input } from '../schema/fields.ts';
-import { isDefinition } from '../schema/schema.ts';
 import { idToInsert, invalidId, invalidRow } from '../writing/edits.ts';
 import { removeLateSeeds } from './late-seeds.ts';
 import { asDefault, seedEditOf, seedFields } from './seed-edits.ts';
-import { accessOf, type SpaceAccess } from '../../../api/access/space.ts';
+import { accessOf, type SpaceAccess } from '../../../api/access/contract.ts';
 
 /** The last digits of a timestamp (crdts/causality/timestamp.ts). Few writes get these, so another `id` does not pass for a seed's. */
 const RARE_COUNT = 499;

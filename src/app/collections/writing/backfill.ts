@@ -25,7 +25,7 @@ import { hubOf } from '../../live/hub.ts';
 import type { Source } from '../../live/source.ts';
 import { unrecorded } from '../../live/unrecorded.ts';
 import { checkEdits } from '../relations/constraints.ts';
-import type { Column, Definition } from '../schema/definition.ts';
+import { type Column, type Definition, isDefinition } from '../schema/definition.ts';
 import { invalidRow } from './edits.ts';
 import { fieldsIn } from '../reading/field-values.ts';
 import type { Editable, Fields, Flat, RegisterName, Row } from '../schema/fields.ts';
@@ -35,10 +35,10 @@ import { type Parts, partsOf } from '../parts.ts';
 import { isRemote } from '../remote/remote-collection.ts';
 import { rowAt } from '../reading/row-records.ts';
 import { type AnyRow, type Problem, RowReader, type StoredRow } from '../reading/rows.ts';
-import { isDefinition, isRecord } from '../schema/schema.ts';
+import { isRecord } from '../schema/schema.ts';
 import { invalidOption } from '../queries/sorting.ts';
 import type { Issue } from '../schema/validation.ts';
-import { accessOf, type SpaceAccess } from '../../../api/access/space.ts';
+import { accessOf, type SpaceAccess } from '../../../api/access/contract.ts';
 
 /**
  * For each field, a synchronous function that returns its value, or undefined to leave it empty. `row` has the other

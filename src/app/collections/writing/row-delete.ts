@@ -15,7 +15,6 @@ import { endOfPrefix, type Path, typeOf } from '../../../../crdts/encoding/path.
 import { type Entry, ofKind } from '../../../../crdts/records/record.ts';
 import { EDITED_SUFFIX, ID_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
 import { writeTombstone } from '../../../../crdts/types/register.ts';
-import { isProvisional } from '../../../api/store/space/provisional.ts';
 import { eraseCascade, eraseMap, type Eraser, hasDependents } from '../../../core/schema/row-changes.ts';
 import { isBelow, isCascading } from '../../../core/schema/row-state.ts';
 import { BATCH_OPERATIONS_MAX } from '../../../runtime/node/limits.ts';
@@ -24,8 +23,9 @@ import type { Hub } from '../../live/hub.ts';
 import { parentsOf } from '../relations/parents.ts';
 import { type Parts, partsOf } from '../parts.ts';
 import { cascadeFrom, dependentsOf } from '../relations/relations.ts';
-import type { SpaceAccess } from '../../../api/access/space.ts';
+import type { SpaceAccess } from '../../../api/access/contract.ts';
 import { unclaimedIn } from '../../local/unclaimed.ts';
+import { isProvisional } from '../../../../crdts/causality/provisional.ts';
 
 /** Also deletes the row's documents, files and cascading children, and clears the other references to them all. */
 export function deleteRow(host: SpaceAccess, parts: Parts, id: string): Write {

@@ -22,7 +22,7 @@ import type { AnyRow, TrashedRow } from '../reading/rows.ts';
 import { compareRaw, invalidOption } from '../queries/sorting.ts';
 import type { Table } from '../reading/table.ts';
 import { dependentsOf } from '../relations/relations.ts';
-import type { SpaceAccess } from '../../../api/access/space.ts';
+import type { SpaceAccess } from '../../../api/access/contract.ts';
 
 export function checkHasTrash({ name, trash }: Definition): void {
   if (trash === undefined) throw invalidOption(`${name} has no trash. Define it with the option trash.`);

@@ -40,7 +40,6 @@ import { check, checkNames, isCount } from '../../../platform/system/checks.ts';
 import { BATCH_BYTES_MAX, BATCH_OPERATIONS_MAX } from '../../../runtime/node/limits.ts';
 import type { Write } from '../../../runtime/node/write.ts';
 import type { AppStore } from '../../../api/store/app-store.ts';
-import { isProvisional } from '../../../api/store/space/provisional.ts';
 import { documentsDeletedBy } from '../deleted-documents.ts';
 import { hubOf } from '../hub.ts';
 import { type Live, LiveValue, reportErrors } from '../live.ts';
@@ -56,8 +55,9 @@ import { isEditedFlag, unitsOf } from './units.ts';
 import { isUnrecorded, unrecorded } from '../unrecorded.ts';
 import { SLICE_RECORDS } from '../../../../crdts/handles/host.ts';
 import { isShortage } from '../../../../crdts/stocks/stock-records.ts';
-import { accessOf, type SpaceAccess } from '../../../api/access/space.ts';
+import { accessOf, type SpaceAccess } from '../../../api/access/contract.ts';
 import type { Refusals } from '../../../api/access/local.ts';
+import { isProvisional } from '../../../../crdts/causality/provisional.ts';
 
 export interface UndoOptions {
   /** Records only the batches that change a key with one of these prefixes. Each is undone whole. Default: all keys. */

@@ -26,7 +26,8 @@ import { isOn } from '../../../../crdts/types/toggle.ts';
 import type { Identity } from '../../cluster/identity.ts';
 import { dotOfId, idOf, readRecord, type RefusedRecord, writeRecord } from '../../cluster/notices.ts';
 import { readChecksummed, withChecksum } from '../../sync/checksummed.ts';
-import { hasLeftovers } from '../../../../crdts/rows/leftovers.ts';
+import { hasLeftovers, type UnclaimedEdit } from '../../../../crdts/rows/leftovers.ts';
+import { isStockFlag } from '../../../../crdts/stocks/stock-records.ts';
 
 export const LOST_ROWS: Key = 'h\0\0sl';
 
@@ -78,19 +79,20 @@ export type RowHost = Host<unknown> & { readonly context?: { readonly observed: 
  * to the row's key. They should not be removed yet. The user who would remove them has never seen them, and their
  * writer needs them to find out that its edit was lost.
  */
-export function unclaimedIn(host: RowHost, map: Path): LostEdit[] {
+export function unclaimedIn(host: RowHost, map: Path): UnclaimedEdit[] {
   const observed = host.context?.observed;
   return observed !== undefined && hasLeftovers(host, map) ? unclaimedAmongLeftovers(observed, map) : [];
 }
 
 /** Like `unclaimedIn`, for a row that is known to have leftovers. */
-export function unclaimedAmongLeftovers({ engine, identity }: RowReplica, map: Path): LostEdit[] {
+export function unclaimedAmongLeftovers({ engine, identity }: RowReplica, map: Path): UnclaimedEdit[] {
   const copied = new Set(lostEditsAt(engine.store, map)?.map(({ id }) => id));
   const mayBeOfLeaf = (id: string): boolean =>
     identity?.nodes().get(identity.nodeOf(dotOfId(id)[0]) ?? '')?.entry.role !== 'member';
   return [...engine.records(map, endOfPrefix(map))]
     .flatMap(([path, { entries }]) => editsIn(path, entries))
-    .filter(({ id }) => !copied.has(id) && mayBeOfLeaf(id));
+    .filter(({ id }) => !copied.has(id) && mayBeOfLeaf(id))
+    .map(({ id, path }) => ({ id, path, isStockFlag: isStockFlag(path) }));
 }
 
 /**

@@ -291,7 +291,7 @@ export function* writesIn(batch: ProposedBatch): Generator<[Path, ProposedWrite]
   for (const change of batch.changes) {
     if (stockRecordAt(change.path) !== null) continue;
     for (const write of proposedWrites(change, batch)) yield [change.path, write];
-    if (!shortensLife(change, batch.reader.records.nowMs())) continue;
+    if (!shortensLife(change, batch.reader.recordHost.nowMs())) continue;
     for (const write of proposedWrites({ ...change, after: [], added: [] }, batch)) yield [change.path, write];
   }
   for (const [map, ofStock] of byStock(batch.changes)) {
@@ -345,8 +345,8 @@ export function hasHappenedIn(reader: SpaceReader, map: Path, changes: readonly 
  */
 function reliesOnStoredMark(reader: SpaceReader, stored: Ledger, map: Path, changes: readonly Change[]): boolean {
   const records: Records = {
-    storedAt: (path) => reader.records.entries(path),
-    proposedAt: (path) => reader.after.records.entries(path),
+    storedAt: (path) => reader.recordHost.entries(path),
+    proposedAt: (path) => reader.after.recordHost.entries(path),
   };
   return changes.some((change) => {
     const record = stockRecordAt(change.path);
@@ -367,5 +367,5 @@ function reliesOnStoredMark(reader: SpaceReader, stored: Ledger, map: Path, chan
 function totalsIn(reader: SpaceReader, stored: Ledger, map: Path): Totals {
   const start = stockPrefix(map);
   const paths = [...stored.openPaths, ...reader.overlaid(start, endOfPrefix(start))];
-  return stored.totalsWith(paths.map((path) => [path, reader.records.entries(path)]));
+  return stored.totalsWith(paths.map((path) => [path, reader.recordHost.entries(path)]));
 }

@@ -48,7 +48,7 @@ async function setUp(hasRules: boolean) {
 }
 
 async function deleteAndRestore(store: Store): Promise<void> {
-  const [host, { path }] = [store.key('days/a')['host'], store.map('days/a')];
+  const [host, { path }] = [store.key('days/a')['spaceHost'], store.map('days/a')];
   const edits = [...host.scan(path, endOfPrefix(path))].flatMap(([at, entries]) =>
     typeOf(at) === 'counter'
       ? restoreCounter(at, entries)

@@ -64,7 +64,7 @@ test('a definition lists each group once, and adds only the indexes that it lack
     define(options)
       .under('p/')
       .indexes.map((sorts) => sorts.map(([name]) => name).join(''));
-  expect(define({ unique: [['c', 'a'], ['a', 'c'], ['b']] }).uniques).toEqual([['b'], ['c', 'a']]);
+  expect(define({ unique: [['c', 'a'], ['a', 'c'], ['b']] }).uniqueGroups).toEqual([['b'], ['c', 'a']]);
   expect(indexesOf({})).toEqual(['b', 'c']);
   expect(indexesOf({ unique: [['c', 'a']] })).toEqual(['ca', 'b']);
   expect(indexesOf({ unique: [['c', 'a']], indexes: [['a', 'c', 'n']] })).toEqual(['acn', 'b', 'c']);

@@ -125,7 +125,7 @@ function automergeEditor(store: Store, onLoad?: 'write' | 'throw'): Editor {
 /** Makes the store refuse writes: at once, as a leader tab does, or later, as a follower tab does. */
 function refusing(store: Store): { mode: 'none' | 'at once' | 'later' } {
   const state = { mode: 'none' as const } as ReturnType<typeof refusing>;
-  const host = store.key('note')['host'];
+  const host = store.key('note')['spaceHost'];
   const write = host.write.bind(host);
   host.write = (edits) => {
     const error = Object.assign(new Error('refused'), { code: 'NotPermitted' });

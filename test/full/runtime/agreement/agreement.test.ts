@@ -30,7 +30,7 @@ const idOf = (store: Store): string => store.status().node;
 const dirOf = (store: Store): string => store.status().storage.dir as string;
 const statesOf = (store: Store) => Object.fromEntries(store.agreement.status().voters.map((v) => [v.node, v.state]));
 const gatewayOf = (store: Store) =>
-  (store as unknown as { host: { context: SpaceContext } }).host.context.features.agreement!.gateway();
+  (store as unknown as { spaceHost: { context: SpaceContext } }).spaceHost.context.features.agreement!.gateway();
 
 const member = (options: OpenOptions, ...peers: Store[]): Promise<Store> =>
   openStore({ ...STEADY, listen: { port: 0 }, join: peers.map(({ address }) => address as string), ...options });

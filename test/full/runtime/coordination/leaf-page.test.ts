@@ -120,7 +120,7 @@ test.each([
     outcome === true ? member.issueToken({ user: 'u', write: [''] }) : member.createToken({ name: 't', mode: 'write' });
   const tab = await newTab({ token });
   await tab.agreed('k').get(PATIENT);
-  const { context } = (member as unknown as { host: { context: SpaceContext } }).host;
+  const { context } = (member as unknown as { spaceHost: { context: SpaceContext } }).spaceHost;
   const gateway = await context.features.agreement!.gateway();
   const submit = gateway.submit.bind(gateway);
   const { tokenId } = tab.status().signIn!;

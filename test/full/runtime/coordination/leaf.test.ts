@@ -30,7 +30,7 @@ const STEADY = { pace: { roundDelayMs: 20, checkMs: 500, sweepMs: 100 }, detecto
 const { signal } = new AbortController();
 
 const contextOf = (store: Store): SpaceContext =>
-  (store as unknown as { host: { context: SpaceContext } }).host.context;
+  (store as unknown as { spaceHost: { context: SpaceContext } }).spaceHost.context;
 const gatewayOf = (store: Store): Promise<Gateway> => contextOf(store).features.agreement!.gateway();
 const outcomeOf = (promise: Promise<unknown>): Promise<unknown> => promise.then(() => 'ok', codeOf);
 

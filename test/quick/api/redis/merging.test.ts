@@ -13,7 +13,7 @@ function cluster() {
   const time = { ms: 1_800_000_000_000 };
   const nodes = [1, 2, 3].map((byte) => {
     const replica = new Replica({ actor: actorFrom(new Uint8Array(8).fill(byte)), nowMs: () => time.ms });
-    const host = new DeadlineHost(replica.key('')['host'], keyPrefix('k'));
+    const host = new DeadlineHost(replica.key('')['spaceHost'], keyPrefix('k'));
     return { replica, host, key: expiringKey(replica, 'k'), cell: new Cell(host, keyPrefix('k')) };
   });
   const pull = (to: number, from: number) =>

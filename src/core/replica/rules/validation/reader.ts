@@ -14,6 +14,7 @@ import type { Path } from '../../../../../crdts/encoding/path.ts';
 import type { Entry } from '../../../../../crdts/records/record.ts';
 import { SortedMap } from '../../../../../crdts/ordered/sorted-map.ts';
 import { Ledger } from '../../../../../crdts/stocks/stock-ledger.ts';
+import { unnumberedUser } from '../../../../../crdts/handles/interface-number.ts';
 
 /** Records that the rules may read for one batch: 20 for each record of the largest batch. */
 export const READS_MAX = 200_000;
@@ -73,8 +74,14 @@ export class SpaceReader extends Handles<never> {
   }
 
   /** Internal: for `hearsay/collections`. */
-  get records(): Host<never> {
-    return this.host;
+  get recordHost(): Host<never> {
+    return this.spaceHost;
+  }
+
+  /** The former name, which `readRows` of 0.6.0 reads (interface-number.ts). The batch waits, because its writer is not at fault. */
+  protected get records(): never {
+    this.judging.awaitsIndex = true;
+    throw unnumberedUser("A rule's reader");
   }
 
   /** Internal: counts work against `READS_MAX`, and throws beyond it. */
@@ -84,7 +91,7 @@ export class SpaceReader extends Handles<never> {
 
   /** Internal. A large delete that is still running may not have closed its generations yet. */
   ledgerOf(map: Path): Ledger {
-    return this.#source.ledgerOf?.(map) ?? new Ledger(this.host, map);
+    return this.#source.ledgerOf?.(map) ?? new Ledger(this.spaceHost, map);
   }
 
   /** Internal: see `RecordSource.overlaid`. */

@@ -102,7 +102,7 @@ export class Restores {
    * one. A delete among them counts as noted, although its note is not stored yet (undo-steps.ts).
    */
   in(changes: readonly Change[], token: Grant | null, reader: SpaceReader, earlier: readonly Change[]): RestoreOf {
-    const { records } = reader;
+    const { recordHost: records } = reader;
     const units = unitsOf(changes);
     const notesOf = this.#notesWithPending(earlier, token, reader);
     const openNoteOf = (unit: Path): DeleteNote | undefined => this.#openNoteAmong(notesOf(unit), token);

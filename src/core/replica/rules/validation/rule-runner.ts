@@ -41,6 +41,7 @@ import {
   type Question,
   type Refusal,
 } from './rule.ts';
+import { hasCode } from '../../../../../crdts/errors/error.ts';
 
 /** Longer reasons are cut. */
 const REASON_CHARACTERS_MAX = 500;
@@ -222,6 +223,8 @@ export class RuleRunner {
       }
       return null;
     } catch (error) {
+      if (judging.awaitsIndex && hasCode(error, ['VersionMismatch']))
+        this.#core.log('error', 'a write rule cannot read; the write waits', { reason: error.message });
       if (judging.awaitsIndex) throw indexNotReady();
       return this.#refusalFor(error, path);
     }
@@ -343,9 +346,9 @@ function* questionsOf(batch: ProposedBatch, features: Features): Generator<Quest
   for (const rule of rules) if (typeof rule !== 'function') yield* questionsFrom(rule, batch);
 }
 
-/** `judgeBatch` also reads records between its questions, and may catch the error for a corrupt one. So each step is guarded. */
+/** `questionsAbout` also reads records between its questions, and may catch the error for a corrupt one. So each step is guarded. */
 function* questionsFrom(rule: BatchRule, batch: ProposedBatch): Generator<Question> {
-  const questions = unlessCorrupt(() => rule.judgeBatch(batch)[Symbol.iterator]());
+  const questions = unlessCorrupt(() => rule.questionsAbout(batch)[Symbol.iterator]());
   for (;;) {
     const next = unlessCorrupt(() => questions.next());
     if (next.done === true) return;

@@ -12,6 +12,7 @@ import { isOn } from '../../../../../crdts/types/toggle.ts';
 import { type Value } from '../../../../../crdts/encoding/value.ts';
 import { type AppClaims, type Grant } from '../../../cluster/grants.ts';
 import type { RuleIndexes, SpaceReader } from './reader.ts';
+import { checkNumber, hasNumber, numbered } from '../../../../../crdts/handles/interface-number.ts';
 
 /** A change of one register, counter, flag or set element, or of a document or a stock. */
 export interface ProposedWrite {
@@ -62,20 +63,20 @@ export type ReadingRule = {
   (write: ProposedWrite, reader: SpaceReader): boolean | string;
   needsRestores?: boolean;
   /** Internal: see `BatchRule`. */
-  readonly describe?: BatchRule['describe'];
+  readonly describeCollections?: BatchRule['describeCollections'];
 };
 
 /** A rule that validates several records together. `rowRules` in `hearsay/collections` returns one. */
 export interface BatchRule {
   /** Internal. Yields questions about the batch. The first answer that is not `true` refuses it. */
-  judgeBatch(batch: ProposedBatch): Iterable<Question>;
+  questionsAbout(batch: ProposedBatch): Iterable<Question>;
   readonly needsRestores?: boolean;
   /** Internal: the definitions of the collections that it validates. The member keeps their indexes in every space. */
   readonly definitions?: readonly object[];
   /** Internal: the code that keeps them, so that only a member with such a rule loads it. See rule-options.ts. */
   readonly keepIndexes?: (...parts: never) => RuleIndexes;
   /** Internal: returns a `KnownCollection` for each collection that it validates. That type is too deep for `OpenOptions`. */
-  readonly describe?: () => readonly object[];
+  readonly describeCollections?: () => readonly object[];
   /** Internal: the function of `allowAgreement`. */
   readonly allowsCall?: (call: AgreementCall) => unknown;
 }
@@ -101,8 +102,16 @@ export interface AgreementCall {
 /** What the option `validate` takes. */
 export type AnyRule = ReadingRule | BatchRule;
 
-export const isRule = (rule: unknown): rule is AnyRule =>
-  typeof rule === 'function' || typeof (rule as Partial<BatchRule> | null)?.judgeBatch === 'function';
+/** Call with each rule that has internal members. */
+export const numberedRule = <R extends AnyRule>(rule: R): R => numbered(rule, 'A write rule', 'judgeBatch', 'describe');
+
+/** Throws `VersionMismatch` for a rule from a copy of hearsay with another interface. The app's own functions have no number. */
+export function isRule(rule: unknown): rule is AnyRule {
+  const object = Object(rule) as Partial<BatchRule>;
+  if (hasNumber(object) || 'judgeBatch' in object || (typeof rule === 'function' && 'describe' in object))
+    checkNumber(object, 'A write rule');
+  return typeof rule === 'function' || typeof object.questionsAbout === 'function';
+}
 
 export interface ProposedBatch {
   readonly token: Grant | null;
@@ -218,7 +227,9 @@ export function proposedWrites(change: Change, { token, space, reader, restoreOf
     ...(restoreOf?.(path)?.isExact && { isRestore: true as const }),
   };
   const read = (each: Change): ProposedWrite[] =>
-    readStored(path, () => writesOf(each, token, reader.records.nowMs())).map((write) => Object.assign(write, facts));
+    readStored(path, () => writesOf(each, token, reader.recordHost.nowMs())).map((write) =>
+      Object.assign(write, facts),
+    );
   try {
     return read(change);
   } catch (error) {

@@ -7,7 +7,7 @@
  *
  * It appears in the tab's reads and forwarded writes, and is never the dot of an event.
  */
-import type { Actor, Dot } from '../../../../crdts/causality/dot.ts';
+import type { Actor, Dot } from './dot.ts';
 
 const EDITS_MAX = 2 ** 20;
 

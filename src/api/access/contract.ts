@@ -16,7 +16,7 @@
 import type { Dot } from '../../../crdts/causality/dot.ts';
 import type { Path } from '../../../crdts/encoding/path.ts';
 import type { Host, StockManager } from '../../../crdts/handles/host.ts';
-import { type HostOwner, hostOf } from '../../../crdts/handles/host-owner.ts';
+import { type HostOwner, hostOf, checkCopyOf } from '../../../crdts/handles/host-owner.ts';
 import type { Positions } from '../../../crdts/lists/positions.ts';
 import type { Edit } from '../../../crdts/records/records.ts';
 import type { RowRecords } from '../../../crdts/rows/row-access.ts';
@@ -112,8 +112,12 @@ export interface Subscriber {
   destroyed(): void;
 }
 
-/** Returns the access of a store or space, or of one of its views or handles. Throws `InvalidOption` for anything else. */
+/**
+ * Returns the access of a store or space, or of one of its views or handles. Throws `VersionMismatch`, and `InvalidOption`
+ * for anything else.
+ */
 export function accessOf(owner: object): SpaceAccess {
+  checkCopyOf(owner);
   // An app may pass anything. The handles of an expiring key have a host of their own (crdts/deadlines/deadline-host.ts).
   type Found = (Partial<SpaceAccess> & { readonly plainHost?: Partial<SpaceAccess> }) | undefined;
   const host = hostOf((owner ?? {}) as HostOwner<Found>);
