@@ -25,6 +25,7 @@ import { defineTrash } from './definitions/trash.ts';
 import { defineWhy } from './definitions/inspect.ts';
 import { jsonError } from './output/failure.ts';
 import { StrictCommand } from './input/strict-command.ts';
+import { loadAllEncodings } from './input/text.ts';
 
 /** The help text for `EXIT` in bin/output/failure.ts. Change the two together. */
 const EXIT_CODES = `
@@ -50,6 +51,7 @@ export function createProgram(version: string, isJson = false): Command {
     .exitOverride()
     // An option belongs to the command or subcommand that it follows.
     .enablePositionalOptions()
+    .hook('preAction', (_, command) => (command.opts()['encoding'] === undefined ? undefined : loadAllEncodings()))
     .showHelpAfterError(isJson ? false : '(add --help for usage)')
     .configureOutput({
       outputError: (message, write) => {

@@ -29,7 +29,7 @@ const BINARY: readonly Signature[] = [
     'an SQLite database',
     "Save a table as CSV: sqlite3 -header -csv FILE 'SELECT * FROM NAME' > rows.csv",
   ],
-  [/^(?:\u00ff\u00fe\0\0|\0\0\u00fe\u00ff)/, 'UTF-32 text', 'Save it as UTF-8.'],
+  [/^(?:\u00ff\u00fe\0\0|\0\0\u00fe\u00ff)/, 'UTF-32 text', 'Save it as UTF-8. --encoding does not support UTF-32.'],
 ];
 
 /** For decoded text, without white space at its start. */

@@ -5,7 +5,7 @@
  * Invalid bytes are refused, because a value with `�` in place of a letter would overwrite a good one. NULs are refused
  * too, because UTF-16 without a mark is often valid UTF-8 with a NUL beside each letter.
  */
-import { getBOMEncoding, normalizeEncoding, TextDecoder } from '@exodus/bytes/encoding.js';
+import { getBOMEncoding, normalizeEncoding, TextDecoder } from '@exodus/bytes/encoding-lite.js';
 import { InvalidArgumentError } from 'commander';
 import { EXIT, Failure } from '../output/failure.ts';
 
@@ -26,6 +26,11 @@ export function parseEncoding(label: string): string {
   // The standard gives this name to encodings that it does not support.
   if (encoding !== null && encoding !== 'replacement') return encoding;
   throw new InvalidArgumentError('It must be the name of an encoding, such as windows-1252, utf-16le or shift_jis.');
+}
+
+/** Call it before decoding a named encoding. The tables for Chinese, Japanese and Korean would slow every command's start. */
+export async function loadAllEncodings(): Promise<void> {
+  await import('@exodus/bytes/encoding.js');
 }
 
 /** Returns the encoding of a text that begins with `start`. `named` is the value of `--encoding`. */
@@ -100,7 +105,7 @@ async function* withWholeMark(chunks: AsyncIterable<Uint8Array>): AsyncGenerator
 function checkNul(text: string, refusedNul: RegExp | null, linesBefore = 0): void {
   const at = refusedNul === null ? -1 : text.search(refusedNul);
   if (at < 0) return;
-  const what = 'has a NUL character, so the input is binary, UTF-32, or UTF-16 without a byte order mark';
+  const what = 'has a NUL character, as in binary data, or in UTF-16 without a byte order mark';
   throw invalid(text.slice(0, at), linesBefore, what);
 }
 

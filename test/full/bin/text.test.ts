@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { readText } from '../../../bin/input/text-file.ts';
-import { decodeText, textLines } from '../../../bin/input/text.ts';
+import { decodeText, loadAllEncodings, textLines } from '../../../bin/input/text.ts';
 import { asciiOf } from '../../../src/platform/system/ascii.ts';
 import { afterEachTidy, temporaryDir } from '../../support/stores.ts';
 
@@ -80,6 +80,7 @@ test.each([
   ['windows-1252', [0x80, 0x93, 0xfc], '€“ü'],
   ['shift_jis', [0x96, 0xbc, 0x95, 0xeb], '名簿'],
 ])('%s is decoded if it is named', async (encoding, bytes, text) => {
+  await loadAllEncodings();
   expect(decodeText(Uint8Array.from(bytes), encoding)).toBe(text);
   expect(await linesOf(Uint8Array.from(bytes), 1, encoding)).toEqual([text]);
 });

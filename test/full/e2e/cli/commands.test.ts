@@ -161,6 +161,13 @@ describe('commands against a node', () => {
     }
   });
 
+  test('--encoding knows the encodings of East Asia', async () => {
+    await run(['set', 'piped', '-', '--encoding', 'sjis', '--url', node.url], {
+      input: Buffer.from('96bc95eb', 'hex'),
+    });
+    expect(await output('get', 'piped')).toBe('名簿\n');
+  });
+
   test('an unknown encoding is a usage error', async () => {
     const outcome = await run(['set', 'piped', '-', '--encoding', 'utf-7', '--url', node.url], { input: 'a' });
     expect(outcome).toMatchObject({ code: 2, err: expect.stringContaining('name of an encoding') });
