@@ -55,7 +55,11 @@ export async function rewrite(
     // ⚑ only-original: the copy must be on disk before it replaces the original.
     await syncFile(copy);
     signal?.throwIfAborted();
-    await swap(dir, copy).catch((cause: unknown) => Promise.reject(isHeld(cause) ? stillOpen(dir, cause) : cause));
+    await renamePath(copy, data).catch((cause: unknown) =>
+      Promise.reject(isHeld(cause) ? stillOpen(dir, cause) : cause),
+    );
+    // ⚑ reader-seen: readers of the old file must not be taken for readers of the new one.
+    await removePath(join(dir, LOCK_FILE));
     await syncDirectory(dir);
     await new LogFilesOfDirectory(dir).remove();
     await markCleanShutdown(dir, data);
@@ -66,17 +70,6 @@ export async function rewrite(
   } finally {
     await removeCompaction(dir);
   }
-}
-
-/**
- * ⚑ reader-seen: while a reader has `lock.mdb` open, LMDB takes the number of the last transaction from there. With the
- * number of the old file, it may open the wrong root of the new one. So `lock.mdb` is removed first, in case of a kill
- * after the rename. It is removed again in case a reader has started in between.
- */
-async function swap(dir: string, copy: string): Promise<void> {
-  await removePath(join(dir, LOCK_FILE));
-  await renamePath(copy, join(dir, DATA_FILE));
-  await removePath(join(dir, LOCK_FILE));
 }
 
 function nameTaken(dir: string, cause: unknown): HearsayError {
