@@ -27,7 +27,7 @@ import type { ReplicatedOptions, Replication, Write } from '../../runtime/node/w
 import type { Observed } from '../../api/store/space/context.ts';
 import type { ResolvedWriteOptions } from '../../api/types/hosts.ts';
 import type { StoreHost } from '../../api/store/space/store-host.ts';
-import { adoptLineage, renamed } from '../../api/store/space/undo-lineage.ts';
+import { adoptLineage, renamed } from '../../platform/storage/migrations/undo-lineage.ts';
 import { editOf, type Intent, withDependencies, withReplaced } from './intent.ts';
 import {
   type Addition,

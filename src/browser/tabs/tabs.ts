@@ -22,7 +22,7 @@ import type { Frame } from '../../platform/storage/indexeddb/rolling-log.ts';
 import type { Level } from '../../core/quorum/levels.ts';
 import type { LostSpace } from '../../api/types/device.ts';
 import type { StoreStatus } from '../../api/types/status.ts';
-import type { WriteRanges, UndoLineage } from '../../api/store/space/undo-lineage.ts';
+import type { WriteRanges, UndoLineage } from '../../platform/storage/migrations/undo-lineage.ts';
 import type { Intent } from '../forwarded-writes/intent.ts';
 
 /** Raise it when a call to the leader or its answer changes, or when followers rely on something new in their leader. */

@@ -37,7 +37,7 @@ import type { Inspector } from './inspector.ts';
 import { type LeafMemory, Readiness } from './readiness.ts';
 import { Sessions } from './sessions.ts';
 import { StoreHost } from './store-host.ts';
-import { adoptStoredLineages } from './undo-lineage.ts';
+import { adoptStoredLineages } from '../../../platform/storage/migrations/undo-lineage.ts';
 import { checkWait } from '../../../platform/system/checks.ts';
 import type { UnheardMember } from '../../../core/replica/members/freshness.ts';
 import type { Watch } from './watch.ts';

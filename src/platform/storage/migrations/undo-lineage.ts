@@ -1,6 +1,7 @@
 /**
- * For release 0.2.0, which described an undo by a *lineage* instead of `Edit.dependsOn`. Its stores may hold lineages, and
+ * Migrates the undos of release 0.2.0, which described an undo by a *lineage* instead of `Edit.dependsOn`. Its stores may hold lineages, and
  * so may the writes that its closed tabs have left. A lineage is turned into the dependencies of its write.
+ * That must happen before the first upload, or an undo would be applied although the write that it reverts is refused.
  *
  *     h n <number>    one lineage, as JSON
  *
@@ -11,7 +12,13 @@ import type { Actor, Dot } from '../../../../crdts/causality/dot.ts';
 import type { Path } from '../../../../crdts/encoding/path.ts';
 import type { Key, OrderedStore } from '../../../../crdts/ordered/store.ts';
 import { endOfKeys } from '../../../../crdts/ordered/stored-map.ts';
-import type { Node } from '../../../runtime/node/node.ts';
+import type { ReplicaCore } from '../../../core/replica/contract.ts';
+
+/** The calls of a running node (src/runtime/node/node.ts) that this step needs. Both write to its open batch. */
+interface Node {
+  change(act: (replica: ReplicaCore) => void): void;
+  keepAll(act: () => void): void;
+}
 
 const LINEAGES: Key = 'h\0\0n';
 
