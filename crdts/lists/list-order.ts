@@ -187,8 +187,6 @@ export class ListOrder {
   #cachedCounts(): ListCounts {
     const lists = this.#host.lists ?? new Lists();
     const counts = lists.countsOf(this.#list);
-    // The store may be of an earlier release than this handle.
-    if (lists.mayExpire === undefined) return counts;
     const flag = lists.mayExpire() ? this.#host.entries(deadlinePath(keyPrefixOf(this.#list))) : [];
     const expiredMs = isHidden(flag) ? expiryOf(unhide(flag)) : 0;
     if (counts.expiredMs === expiredMs) return counts;

@@ -191,9 +191,8 @@ export const NO_ROW_REASON = 'has no such row. It may have been deleted, or its 
 export interface StoredRefusal extends RefusedRecord, BatchRefusal {}
 
 /**
- * Whether a write was not saved because its row is gone. Members, rules and leader tabs of 0.5.0 or earlier do not set
- * the flag `lacksRow`, so without it the reason is searched for the last two texts above. Leaves of those releases
- * search for the same texts, so the texts must not change.
+ * Whether a write was not saved because its row is gone. Refusals that 0.5.0 or earlier has stored lack the flag
+ * `lacksRow`, so without it the reason is searched for the last two texts above. They must therefore not change.
  */
 export const lacksRow = ({ lacksRow: isStated, reason }: Pick<BatchRefusal, 'lacksRow' | 'reason'>): boolean =>
   isStated ?? (reason === ROW_DELETED || reason.includes(NO_ROW_REASON));

@@ -228,8 +228,8 @@ export interface PeerReport {
   /** 0 if the clocks are equal now, null if they never were in this run. Accurate to one heartbeat. */
   readonly secondsSinceEqual: number | null;
   /**
-   * This node has everything that the member had at this wall clock time, directly or through other members. Null if unknown, as
-   * for a member of an earlier release. Like the next two fields, it outlasts a restart, and is absent on a leaf.
+   * This node has everything that the member had at this wall clock time, directly or through other members. Null if unknown.
+   * Like the next two fields, it outlasts a restart, and is absent on a leaf.
    */
   readonly heardMs?: number | null;
   /** The last wall clock time at which any member is known to have seen it run, and its state then. Null if never. */

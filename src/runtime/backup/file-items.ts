@@ -7,8 +7,7 @@
  *
  * So an import may split them between calls anywhere: the unfinished upload holds the state.
  *
- * A losing file follows the winner. Its last item repeats the first, with `isLoser` in the value. An earlier release
- * takes that for an upload that never ends, and imports the winner alone.
+ * A losing file follows the winner. Its last item repeats the first, with `isLoser` in the value.
  *
  * src/core/protocol/files.ts defines a file's *description*, *contents* and hashes. A *losing* file is a concurrent
  * value of the key that is not the winner. These items are a public format (docs/reference/FORMATS.md).

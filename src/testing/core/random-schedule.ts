@@ -28,8 +28,8 @@ import type { Schedule, Setup, Step, StepName } from './schedule.ts';
 const TRACED_SEEDS = 5;
 
 /**
- * The sizes of a leaf's history of overwritten unsent events (history.ts). Leaves of earlier releases have none, and a
- * small one overflows.
+ * The sizes of a leaf's history of overwritten unsent events (history.ts). A small one overflows, and with 0
+ * the leaf has none.
  */
 const HISTORY_SIZES = [0, 400, HISTORY_BYTES_MAX, HISTORY_BYTES_MAX];
 

@@ -2,7 +2,6 @@
 import 'fake-indexeddb/auto';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
-import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { SYSTEM } from '../../../../crdts/encoding/path.ts';
 import { refusedActions } from '../../../../src/app/accounts/index.ts';
 import { open as openPage } from '../../../../src/browser/open.ts';
@@ -610,22 +609,6 @@ describe('in a page', { timeout: 60_000 }, () => {
     await history.undo();
     await settle();
     expect([await files.isCached('a/f'), await read(store), await read(member)]).toEqual([true, 'one', 'one']);
-  });
-
-  test('a file is uploaded again if the member is too old to keep it', async () => {
-    const { member, files, history, settle } = await setUp('a leader tab');
-    const { ask } = Object.getOwnPropertyDescriptors(FileContents.prototype);
-    vi.spyOn(FileContents.prototype, 'ask').mockImplementation(async function (this: FileContents, ...values) {
-      if (/keep|restore/.test(values[0].type)) throw new HearsayError('InvalidRequest', 'Unknown file request.');
-      return (ask.value as FileContents['ask']).apply(this, values);
-    });
-    await files.prefetch('a/f', patient);
-    await files.delete('a/f');
-    await settle();
-    await swept(member);
-    await history.undo();
-    await settle();
-    expect(await read(member)).toBe('one');
   });
 
   test('a file whose contents are gone is not listed, and the undo says so', async () => {

@@ -5,7 +5,6 @@ import type { Gateway } from '../../../../src/runtime/coordination/gateway.ts';
 import { AgreementConnection } from '../../../../src/runtime/coordination/leaf/connection.ts';
 import { RANGES_MAX, Views } from '../../../../src/runtime/coordination/leaf/views.ts';
 import { generateKey, type OpenOptions, type Store } from '../../../../src/index.ts';
-import { AgreementServer } from '../../../../src/runtime/agreement/server.ts';
 import { AGREEMENT_QUERY, type LeafCall, OPEN_MAX } from '../../../../src/core/protocol/agreement-leaf.ts';
 import type { KeyRow, Outcome } from '../../../../src/core/protocol/agreement.ts';
 import { LEAF_VIEW } from '../../../../src/api/store/features/leaf-agreement.ts';
@@ -183,18 +182,11 @@ test('a leaf leaves a silent member, and a write whose answer it lost runs once'
   await eventually(() => expect(seen).toEqual([0, 1]));
 });
 
-test('a member from before agreement, or without init, gives an error that names the command', async () => {
+test('a member without init gives an error that names the command', async () => {
   const { proxy } = await openProxied(STEADY);
   const error = { code: 'AgreementOff', message: expect.stringContaining('hearsay agreement init') };
   const leaf = await openLeaf(proxy.url, STEADY);
   for (const options of [{}, LOCAL]) await expect(leaf.agreed('k').get(options)).rejects.toMatchObject(error);
-  const spy = vi.spyOn(AgreementServer.prototype, 'accept').mockImplementation((connection) => {
-    Object.assign(connection, { onMessage: () => {}, onClose: () => {} });
-    connection.send(Uint8Array.of(1, 2, 3));
-  });
-  later(() => spy.mockRestore());
-  const other = await openLeaf(proxy.url, STEADY);
-  await expect(other.agreed('k').set(1)).rejects.toMatchObject({ ...error, message: expect.stringMatching(/Upgrade/) });
 });
 
 test('a leaf reads its view offline after a restart, until its token stops covering it', async () => {

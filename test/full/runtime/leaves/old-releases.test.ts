@@ -7,10 +7,21 @@ import { Client } from '../../../../src/api/client/index.ts';
 import { diagnose } from '../../../../src/api/diagnosis/diagnosis.ts';
 import { refusedActions } from '../../../../src/app/accounts/index.ts';
 import { filesOf } from '../../../../src/app/files/index.ts';
+import { AGREEMENT_QUERY } from '../../../../src/core/protocol/agreement-leaf.ts';
+import { FILES_QUERY } from '../../../../src/core/protocol/files.ts';
 import { OUTDATED_REASONS } from '../../../../src/core/protocol/messages.ts';
+import { SPACE_QUERY } from '../../../../src/core/protocol/space-preamble.ts';
 import type * as Hearsay from '../../../../src/index.ts';
 import { generateKey, issueToken, type OpenOptions, type Store } from '../../../../src/index.ts';
+import { nodePrimitives } from '../../../../src/platform/auth/node-primitives.ts';
 import { parseToken } from '../../../../src/platform/auth/token.ts';
+import { CARRIER_QUERY } from '../../../../src/platform/transport/channels.ts';
+import type { Connection } from '../../../../src/platform/transport/contract.ts';
+import { HEAD_BYTES, LEAF, MAGIC, NODE_BYTES, PROOF } from '../../../../src/platform/transport/handshake-messages.ts';
+import { Initiator } from '../../../../src/platform/transport/noise.ts';
+import { Sealed } from '../../../../src/platform/transport/sealed.ts';
+import { syncUrl } from '../../../../src/platform/transport/sync-url.ts';
+import { dialWebSocket } from '../../../../src/platform/transport/ws.ts';
 import RELEASED from '../../../fixtures/releases.json' with { type: 'json' };
 import { eventually } from '../../../support/eventually.ts';
 import { buildRelease, hasRelease, PREVIOUS, type Version } from '../../../support/releases/released.ts';
@@ -213,6 +224,51 @@ test.skipIf(!hasRelease('0.5.0'))('a leaf of this build keeps its work from an o
   await until(() => member.counter('n').get() === 1);
 });
 
+test.each([
+  ['', 'VersionMismatch'],
+  [SPACE_QUERY, 'VersionMismatch'],
+  [FILES_QUERY, 'Refused'],
+  [AGREEMENT_QUERY, 'Refused'],
+  [`${FILES_QUERY}&${CARRIER_QUERY}`, 'Refused'],
+])('version 1 of the handshake at ?%s is closed with %s before any message', async (query, code) => {
+  const member = await openStore({ storage: 'memory', key, listen });
+  const token = parseToken(issueToken(key, { user: 'ann', write: [''] }));
+  const { claimBytes } = token;
+  const open = Buffer.from([
+    ...MAGIC,
+    PROOF,
+    1,
+    1,
+    1,
+    LEAF,
+    claimBytes.length >> 8,
+    claimBytes.length & 255,
+    ...claimBytes,
+  ]);
+  const node = new Uint8Array(NODE_BYTES).fill(1);
+  const first = await new Promise((resolve, reject) => {
+    const prove = (connection: Connection): void => {
+      connection.onMessage = (challenge) => {
+        const initiator = new Initiator(
+          nodePrimitives,
+          token.sealPsk(nodePrimitives),
+          Buffer.concat([challenge, open]),
+        );
+        connection.send(Buffer.concat([open, initiator.write(node)]));
+        connection.onMessage = (answer) => {
+          const { keys } = initiator.read(answer.subarray(HEAD_BYTES))!;
+          connection.send(keys.sealer.seal([]));
+          const sealed = new Sealed(connection, keys, { kind: 'member', node }, undefined);
+          sealed.onMessage = resolve;
+          sealed.onClose = (...ending) => resolve(ending);
+        };
+      };
+    };
+    dialWebSocket(`${syncUrl(member.address as string)}?${query}`, prove, reject);
+  });
+  expect(first).toEqual([code, OUTDATED_REASONS.leaf]);
+});
+
 describe.skipIf(!hasRelease('0.2.0'))('a leaf of 0.2.0 with a token', () => {
   async function setUp() {
     const asMember = { dir: temporaryDir(), key: key.text() };
@@ -229,12 +285,14 @@ describe.skipIf(!hasRelease('0.2.0'))('a leaf of 0.2.0 with a token', () => {
     return { old, token, member: await upgrade(before, asMember) };
   }
 
-  test('reaches neither files nor agreement', SLOW, async () => {
+  test('finds files and agreement unavailable, as if it were offline', SLOW, async () => {
     const { old, member } = await setUp();
     const released = await buildRelease('0.2.0').load<{ filesOf: typeof filesOf }>('hearsay/files');
     const wait = { timeoutMs: 3_000 };
     await Promise.all([
-      expect(released.filesOf(old).put('menu', new Blob(['tea']), wait)).rejects.toThrow(OUTDATED_REASONS.leaf),
+      expect(released.filesOf(old).put('menu', new Blob(['tea']), wait)).rejects.toMatchObject({
+        code: 'FileUnavailable',
+      }),
       expect(old.agreed('k').set(1, wait)).rejects.toMatchObject({ code: 'NoMajority' }),
     ]);
     expect([await filesOf(member).list(), await member.agreed('k').get()]).toEqual([[], undefined]);
