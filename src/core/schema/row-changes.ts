@@ -50,9 +50,11 @@ export function rowExists(collection: string, id: string, reservation?: 'trash' 
   return new HearsayError('RowExists', text, { id });
 }
 
+/** Every update of a row sets `~edited`. If the update meets a delete, that flag proves that its values are leftovers. */
+export const editedFlagOf = (map: Path): Edit => turnOn(map + EDITED_SUFFIX, 0);
+
 /**
- * Adds the flag `~edited` to the edits of an update, for each row that they change. A move may give positions to other
- * rows too. If the update meets a delete, the flag proves that its values are leftovers.
+ * Adds that flag to the edits of an update, for each row that they change. A move may give positions to other rows too.
  *
  * `stocks` are the update's changes to the stocks of the row at `map`. A take needs no flag, because it leaves no value
  * in a deleted row. With the flag, a write rule could refuse it as an edit of a deleted row. That would refuse its whole
@@ -61,7 +63,7 @@ export function rowExists(collection: string, id: string, reservation?: 'trash' 
 export function editsOfUpdate(map: Path, edits: readonly Edit[], stocks: readonly StockEdit[] = []): Edit[] {
   const maps = new Set(stocks.some(({ op }) => op === 'add') ? [map] : []);
   for (const { path } of edits) maps.add(path.slice(0, endOfName(path, 0) + 1));
-  return edits.concat(Array.from(maps, (each) => turnOn(each + EDITED_SUFFIX, 0)));
+  return edits.concat(Array.from(maps, editedFlagOf));
 }
 
 // ---------------------------------------------------------------- the trash

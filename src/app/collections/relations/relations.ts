@@ -1,7 +1,7 @@
 /** Applies the row model (src/core/schema/row-state.ts) to an app's definitions, and has the reasons that users see for orphans. */
-import { keyPrefix, keysPrefix, type Path } from '../../../../crdts/encoding/path.ts';
+import type { Path } from '../../../../crdts/encoding/path.ts';
 import { isId } from '../../../../crdts/rows/row-layout.ts';
-import { belongingKeysAt } from '../../../core/schema/belongings.ts';
+import { belongingsAt } from '../../../core/schema/belongings.ts';
 import { type Cascade, planCascade, type Walk } from '../../../core/schema/cascade.ts';
 import type { Dependents } from '../../../core/schema/row-changes.ts';
 import { mapAt, type RecordSource } from '../../../core/schema/row-records.ts';
@@ -18,7 +18,7 @@ export function snapshotOf(records: RecordSource): RowSource {
 }
 
 // These four texts must not change. Leaves store them as the reasons of unsaved work, and members send the first and
-// the last in refusals. Code of this and earlier releases recognises an item by comparing its reason with them.
+// the last in refusals. An item is recognised by comparing its reason with them.
 export const ORPHAN_REASON = 'What it belongs to was deleted, or was never saved.';
 export const HIDDEN_REASON = 'It was put under something that is deleted, and is hidden until it is moved elsewhere.';
 export const ORPHAN_FILE_REASON = 'What it was attached to was deleted, or was never saved.';
@@ -40,8 +40,8 @@ export function canHave({ name }: Pick<Definition, 'name'>, id: unknown): id is 
 
 /** Returns the paths under which a row has its documents and files. */
 export function belongingsOf(definition: Pick<Definition, 'name' | 'documents' | 'files'>, id: string): Path[] {
-  const { documents, files } = belongingKeysAt(`${definition.name}/${id}`, definition);
-  return [...documents.map(keyPrefix), ...files.map(keysPrefix)];
+  const { documents, files } = belongingsAt(`${definition.name}/${id}`, definition);
+  return [...documents, ...files];
 }
 
 /** Plans the delete of a row, over the collections that are defined so far. */

@@ -273,7 +273,7 @@ export function defineCollection<F extends Fields>(
   options: DefinitionOptions<NoInfer<F>> = {},
 ): Definition<F> {
   const definition = new Definition(name, fields, options as DefinitionOptions<Fields>);
-  // Earlier releases ignored unknown options, so they are no error. Another definition may stand for its options.
+  // An unknown option is only a warning. Another definition may stand for its options.
   const unknown =
     options instanceof Definition ? undefined : Object.keys(options).find((key) => !OPTIONS.includes(key));
   if (unknown !== undefined && isDevelopment())

@@ -41,8 +41,8 @@ class LateSeeds {
   /** The rows to examine once the store is settled. */
   readonly #due = new Set<Path>();
   /**
-   * For each row, the timestamps of the dots that its `id` had when this process last tried to remove it. A member of
-   * an earlier release may refuse the removal and restore the `id`. Without this map, the attempts would never end.
+   * For each row, the timestamps of the dots that its `id` had when this process last tried to remove it. A write
+   * rule may refuse the removal and restore the `id`. Without this map, the attempts would never end.
    */
   readonly #tried = new Map<Path, string>();
   #isScheduled = false;

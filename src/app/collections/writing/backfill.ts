@@ -14,8 +14,7 @@ import { hasCode, HearsayError } from '../../../../crdts/errors/error.ts';
 import { endOfName, endOfPrefix, type Path } from '../../../../crdts/encoding/path.ts';
 import { hasLiveEntry } from '../../../../crdts/records/record.ts';
 import type { Edit } from '../../../../crdts/records/records.ts';
-import { EDITED_SUFFIX, editOf, ID_SUFFIX, type RecordEdit, suffixOf } from '../../../../crdts/rows/row-layout.ts';
-import { turnOn } from '../../../../crdts/types/toggle.ts';
+import { editOf, ID_SUFFIX, type RecordEdit, suffixOf } from '../../../../crdts/rows/row-layout.ts';
 import type { Value } from '../../../../crdts/encoding/value.ts';
 import type { AppStore } from '../../../api/store/app-store.ts';
 import { check, checkOptions } from '../../../platform/system/checks.ts';
@@ -39,6 +38,7 @@ import { isRecord } from '../schema/schema.ts';
 import { invalidOption } from '../queries/sorting.ts';
 import type { Issue } from '../schema/validation.ts';
 import { accessOf, type SpaceAccess } from '../../../api/access/contract.ts';
+import { editedFlagOf } from '../../../core/schema/row-changes.ts';
 
 /**
  * For each field, a synchronous function that returns its value, or undefined to leave it empty. `row` has the other
@@ -204,7 +204,7 @@ class Backfill {
     if (edits.length === 0) return;
     // If the row is deleted concurrently, the flag marks the values as leftovers. It comes first, because a default
     // belongs to the batch of the event before it (crdts/records/origin.ts).
-    const mark = turnOn(this.#parts.table.pathOf(id) + EDITED_SUFFIX, 0);
+    const mark = editedFlagOf(this.#parts.table.pathOf(id));
     await unrecorded(this.#source, () => this.#host.write([mark, ...edits]));
     this.#counts.filledCount++;
   }

@@ -12,7 +12,6 @@ import type { Host } from '../../../../../crdts/handles/host.ts';
 import type { Path } from '../../../../../crdts/encoding/path.ts';
 import type { Edit } from '../../../../../crdts/records/records.ts';
 import {
-  EDITED_SUFFIX,
   editOf,
   ID_SUFFIX,
   ORDER_SUFFIX,
@@ -23,7 +22,6 @@ import {
 import { StockHandle } from '../../../../../crdts/stocks/stock.ts';
 import { sealsOf } from '../../../../../crdts/stocks/stock-records.ts';
 import { setRegister } from '../../../../../crdts/types/register.ts';
-import { turnOn } from '../../../../../crdts/types/toggle.ts';
 import type { Value } from '../../../../../crdts/encoding/value.ts';
 import type { DescribedCollection } from '../../../../core/schema/catalog.ts';
 import type { DescribedField } from '../../../../core/schema/described-field.ts';
@@ -43,6 +41,7 @@ import { StoredRow } from './stored-row.ts';
 import { overLeftovers } from '../../../../../crdts/rows/leftovers.ts';
 import { additionsOf } from '../../../../../crdts/types/counter-additions.ts';
 import { unclaimedIn } from '../../../../core/replica/outcomes/lost-rows.ts';
+import { editedFlagOf } from '../../../../core/schema/row-changes.ts';
 
 export interface GivenRow {
   readonly id: string;
@@ -101,7 +100,7 @@ export class RowPlan implements ProposedRow {
   write(host: Host<unknown>, position: string | undefined): void {
     const { map, state } = this.stored;
     if (this.outcome === 'unchanged') return;
-    const mark = state === 'present' ? turnOn(map + EDITED_SUFFIX, 0) : setRegister(map + ID_SUFFIX, this.id, 0);
+    const mark = state === 'present' ? editedFlagOf(map) : setRegister(map + ID_SUFFIX, this.id, 0);
     const edits = [mark, ...this.#edits];
     if (position !== undefined) edits.push({ ...setRegister(map + ORDER_SUFFIX, position, 0), origin: 'default' });
     host.write(state === 'leftovers' ? overLeftovers(host, map, edits, unclaimedIn(host, map)) : edits);
