@@ -27,7 +27,6 @@ const EARLY_BUILDS = {
 const COMMITS = { ...RELEASED, ...EARLY_BUILDS };
 
 export type Version = keyof typeof COMMITS;
-export const VERSIONS = Object.keys(COMMITS) as readonly Version[];
 
 /** The release that runs beside this one. */
 export const PREVIOUS = '0.6.0' satisfies Version;

@@ -1,6 +1,6 @@
 /** A leaf's batch has one outcome. Quorums, dependent batches and sync points read it, and no outage changes it. */
 import { describe, expect, test } from 'vitest';
-import { Clock, clockOf } from '../../../../crdts/causality/clock.ts';
+import { type Clock, clockOf } from '../../../../crdts/causality/clock.ts';
 import type { Dot } from '../../../../crdts/causality/dot.ts';
 import type { Edit } from '../../../../crdts/engine/engine.ts';
 import { MemoryStore } from '../../../../crdts/ordered/memory.ts';
