@@ -6,7 +6,8 @@ import { WebSocket } from 'ws';
 import * as Y from 'yjs';
 import { Clock } from '../../../../crdts/causality/clock.ts';
 import type { Actor } from '../../../../crdts/causality/dot.ts';
-import { ID_SUFFIX, PURGED_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
+import { Engine } from '../../../../crdts/engine/engine.ts';
+import { ID_SUFFIX, PURGED_SUFFIX, suffixOf } from '../../../../crdts/rows/row-layout.ts';
 import { overwrite, removeRecord } from '../../../../crdts/types/register.ts';
 import { refusedActions } from '../../../../src/app/accounts/index.ts';
 import {
@@ -27,6 +28,7 @@ import { filesOf } from '../../../../src/app/files/index.ts';
 import { undoHistory } from '../../../../src/app/live/index.ts';
 import { hostOf } from '../../../../crdts/handles/host-owner.ts';
 import { PURGE_CLOCKS, PurgeClocks } from '../../../../src/core/replica/trash/purge-clocks.ts';
+import { mapAt } from '../../../../src/core/schema/row-records.ts';
 import { RewriteBudget } from '../../../../src/core/sync/validation/rewrite-budget.ts';
 import { BATCH_OPERATIONS_MAX } from '../../../../src/runtime/node/limits.ts';
 import { LocalSpace } from '../../../../src/api/store/space/local-space.ts';
@@ -1049,4 +1051,22 @@ describe('after the retention', () => {
     store = await openStore({ dir, validate: rulesOf(AT_ONCE) });
     await until(() => isPurged(store));
   });
+});
+
+test('the slices of a purge do not read the children that earlier slices have erased', async () => {
+  const store = await openStore();
+  await fill(store, 2_000);
+  const { projects } = tablesOf(store);
+  await projects.delete('p');
+  const reads = vi.spyOn(Engine.prototype, 'read');
+  later(() => reads.mockRestore());
+  await projects.purge('p');
+  await until(() => isPurged(store));
+  const [first, last] = ['t0', 't999'].map((id) => {
+    const reference = mapAt(`tasks/${id}`) + suffixOf('project', 'register');
+    return reads.mock.calls.filter(([path]) => path === reference).length;
+  });
+  expect(last).toBeGreaterThan(0);
+  // There are 20 slices.
+  expect(first).toBeLessThan(last! + 10);
 });

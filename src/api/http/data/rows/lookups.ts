@@ -5,8 +5,8 @@
  *     building ──the last slice is read──▶ ready ──unused, or its room is needed──▶ dropped
  *         └──more than `ENTRIES_MAX` rows──▶ too large ──after `IDLE_MS`──▶ dropped
  *
- * Invariant: a ready lookup proposes every row that has the values. It may propose others, because hashes collide and
- * earlier values are not removed. So the caller reads each row. A lookup does not see a batch that is being composed.
+ * Invariant: a ready lookup proposes every row that has the values. It may propose others, because hashes collide and an
+ * earlier value stays until a search meets it. So the caller reads each row. A lookup does not see a batch that is being composed.
  *
  * A lookup is also dropped if more than `CHANGED_MAX` changed rows wait to be read. A collection is *described* if the
  * member has its schema as plain data (src/core/schema/description.ts).
@@ -98,10 +98,29 @@ export class RowLookup {
     setImmediate(this.#build);
   }
 
-  /** The lookup must be ready. */
-  candidates(signature: string): Iterable<string> {
-    const ids = this.#ids.get(hashOf(signature)) ?? [];
-    return typeof ids === 'string' ? [ids] : ids;
+  /**
+   * The lookup must be ready. It forgets the rows that have lost the values, because a purge searches again after each
+   * slice, and would otherwise read all the children that it has erased.
+   */
+  *candidates(space: LookupSpace, signature: string): Generator<string, void> {
+    const hash = hashOf(signature);
+    const ids = this.#ids.get(hash);
+    if (typeof ids === 'string') yield ids;
+    if (!(ids instanceof Set)) return;
+    for (const id of ids) {
+      if (this.#hasLost(space, id, hash)) this.#entryCount -= Number(ids.delete(id));
+      else yield id;
+    }
+  }
+
+  /** Throws `RecordDamaged`, as the caller's own read of the row would. */
+  #hasLost(space: LookupSpace, id: string, hash: number): boolean {
+    const signature = this.#signatureAt(space, `${this.#name}/${id}`);
+    return signature === undefined || hashOf(signature) !== hash;
+  }
+
+  #signatureAt(space: LookupSpace, key: string): string | undefined {
+    return signatureOf(this.#fields, (name) => registerAt(appliedIn(space), key, name));
   }
 
   #isFor(space: LookupSpace, name: string, fields: readonly DescribedField[]): boolean {
@@ -149,7 +168,7 @@ export class RowLookup {
     const id = key.slice(this.#name.length + 1);
     if (!isId(id)) return;
     try {
-      const signature = signatureOf(this.#fields, (name) => registerAt(appliedIn(space), key, name));
+      const signature = this.#signatureAt(space, key);
       if (signature !== undefined) this.#add(hashOf(signature), id);
     } catch (error) {
       // The repair of a corrupt record is a change, so the row is read again then.

@@ -73,7 +73,7 @@ export function candidatesOf(
   const lookup = RowLookup.of(spaceOf(host), collection, fields);
   if (lookup.state === 'too large') return undefined;
   if (lookup.state !== 'ready') throw indexNotReady();
-  return lookup.candidates(signature);
+  return lookup.candidates(spaceOf(host), signature);
 }
 
 /** Its methods throw `RecordDamaged`. */
