@@ -1,7 +1,8 @@
 /**
  * In-memory stores that support `hearsay/live` and sync only when the test says so. A sync brings everything at once.
- * A batch that throws is not rolled back. A store lasts only as long as the synchronous code that has made it.
+ * A batch that throws is not rolled back. A store lasts until its test ends.
  */
+import { onTestFinished } from 'vitest';
 import { actorFrom } from '../../../crdts/causality/dot.ts';
 import { Engine } from '../../../crdts/engine/engine.ts';
 import { removalsUnder } from '../../../crdts/handles/host.ts';
@@ -31,7 +32,7 @@ class ManualReplica extends Replica {
     Object.assign(host, { shared: new SharedContext(this.#context), write, removeUnder });
     this.#context.space = this;
     this.#replaceRecords();
-    queueMicrotask(() => this.#context.showEmpty());
+    onTestFinished(() => this.#context.showEmpty());
   }
 
   on(event: string, listener: () => void): void {

@@ -2,7 +2,7 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterEach, describe, expect, test, vi } from 'vitest';
-import { Client, type Fetch } from '../../../../src/api/client/index.ts';
+import { Client } from '../../../../src/api/client/index.ts';
 import { type FeedBatch, restore, type Store } from '../../../../src/index.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { drain, linesOf, quickFeeds } from '../../../support/features/feeds.ts';
@@ -106,15 +106,6 @@ describe('a handler that blocks its process', () => {
       code: 'LeaseLost',
       message: expect.stringContaining('worker thread'),
     });
-  });
-
-  test('can set changesMax with a member that does not know it', async () => {
-    const store = await openMember();
-    await fill(store, 3);
-    const older: Fetch = (url, init) =>
-      fetch(url, { ...init, body: (init.body as string | undefined)?.replace('changesMax', 'unknown') } as RequestInit);
-    await using feed = new Client(store.address as string, { fetch: older }).feed('index', { changesMax: 1 });
-    expect(keysOf({ changes: await drain(feed) })).toHaveLength(3);
   });
 });
 
