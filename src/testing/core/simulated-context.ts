@@ -9,6 +9,7 @@
  */
 import { Engine } from '../../../crdts/engine/engine.ts';
 import type { Host } from '../../../crdts/handles/host.ts';
+import { HostOwner } from '../../../crdts/handles/host-owner.ts';
 import { MemoryStore } from '../../../crdts/ordered/memory.ts';
 import { type LeafBookkeeping, SpaceContext } from '../../api/store/space/context.ts';
 import { latest } from '../../platform/system/row-ids.ts';
@@ -24,7 +25,7 @@ const STATUS = { state: 'open', isReady: true, failure: null };
 export function simulatedContext(host: Host<unknown>, indexSets: IndexSets): SpaceContext {
   const context = new SpaceContext(NO_BOOKKEEPING);
   context.observed = { engine: new Engine(new MemoryStore()), indexSets, isMirror: true };
-  context.space = { host, on() {}, status: () => STATUS };
+  context.space = Object.assign(new HostOwner(host), { on() {}, status: () => STATUS });
   return context;
 }
 
