@@ -13,6 +13,8 @@ import { entryPointsFor, pathOf } from './entry-points.ts';
 const entryPoints = entryPointsFor('default', './dist/');
 
 const COMMAND = pathOf('bin/hearsay.ts');
+/** It imports most of the store, which the other subcommands must not load. */
+const SIMULATE = pathOf('bin/commands/simulate.ts');
 const CLIENT = pathOf('src/api/client/index.ts');
 /** `import 'hearsay'`, and how the Vite plugin opens a store. */
 const STORE = ['src/index.ts', 'src/api/store/open.ts'].map(pathOf);
@@ -41,7 +43,7 @@ function chunksOfStore(graph: ChunkingContext): Map<string, string> {
     }
     return reached;
   };
-  const light = reachedFrom([COMMAND, CLIENT], (id) => id.startsWith(pathOf('bin/')));
+  const light = reachedFrom([COMMAND, CLIENT], (id) => id.startsWith(pathOf('bin/')) && id !== SIMULATE);
   const portable = reachedFrom(PORTABLE, () => true);
   const chunkOf = (id: string): string => {
     if (portable.has(id)) return light.has(id) ? 'base' : 'shared';
