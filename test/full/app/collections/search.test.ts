@@ -165,7 +165,9 @@ test.skipIf(!hasRelease(RELEASE))(
     const oldStore = await old.open({ dir, ...SERVING, validate: old.rowRules(oldNotes, {}) });
     later(() => oldStore.close());
     for (const id of ['가방', 'tea', '★']) await old.collection(oldStore, oldNotes).insert({ id, text: id });
-    const [oldHead] = indexKeysOf(oldStore);
+    // That release calls the field `host`.
+    const [oldHead] = indexKeysOf({ spaceHost: Reflect.get(oldStore, 'host') } as never);
+    expect(oldHead).toBeDefined();
     await oldStore.close();
 
     const store = await openStore({ dir, ...SERVING });

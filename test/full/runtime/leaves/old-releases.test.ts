@@ -295,7 +295,7 @@ describe.skipIf(!hasRelease('0.2.0'))('a leaf of 0.2.0 with a token', () => {
       }),
       expect(old.agreed('k').set(1, wait)).rejects.toMatchObject({ code: 'NoMajority' }),
     ]);
-    expect([await filesOf(member).list(), await member.agreed('k').get()]).toEqual([[], undefined]);
+    expect([await filesOf(member).list(), (await member.agreed('k').get()).value]).toEqual([[], undefined]);
   });
 
   test('does not hear that the token is revoked, which could make it erase data', SLOW, async () => {
