@@ -77,7 +77,9 @@ test("Ann's rows survive a restore, although Bob's device passes them on first",
   expect([ann, bob].map((leaf) => refusedWrites(leaf).get())).toEqual([[], []]);
 });
 
-test('accepted writes to a row survive a restore, although its delete was refused after them', async () => {
+const DECISIONS = ['open', 'decline'];
+
+test.each(DECISIONS)('accepted writes to a row survive its refused delete, a restore and %s', async (decision) => {
   const products = defineCollection('products', { price: z.number(), sold: counter() });
   const rules = [
     schemaRule(products),
@@ -113,6 +115,11 @@ test('accepted writes to a row survive a restore, although its delete was refuse
   await until(() => bob.status().sync === 'cut off');
 
   member = await startMember(backup);
+  await bob.synced();
+  // If the leaf still has the tombstones of its delete, the row is held back until the operator decides.
+  expect(rows.get('tea')).toMatchObject({ price: 4, sold: 7 });
+  await member.recovery[decision]();
+  await until(() => bob.status().leaf?.keepsLostUntilMs === undefined);
   await bob.synced();
   expect(member.map('products/tea').toObject()).toMatchObject({ price: 4, sold: 7 });
   // A collection holds values back for a while if their causes are missing, and the other lost events never arrive.
