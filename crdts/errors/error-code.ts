@@ -165,11 +165,6 @@ export type ErrorCode =
    */
   | 'TooManyPrefixes'
   /**
-   * Only up to release 0.1.0b: the store holds keys that the token does not cover.
-   * Remedy: Use another directory, or a wider token.
-   */
-  | 'InterestsChanged'
-  /**
    * The feature needs an optional package. In `hearsay/client`, the runtime has no WebSocket.
    * Remedy: Install `facts.package`, or pass a WebSocket in the client's options.
    */

@@ -105,6 +105,5 @@ test('every code in the sources is in the type', () => {
 
 test('every code in the type is in the sources', () => {
   const texts = new Set(sources.flatMap(({ path, nodes }) => (path === UNION ? [] : nodes.map(textOf))));
-  // Nothing raises this one. It stays in the type, so that programs which compare with it still compile.
-  expect([...listed].filter((code) => !texts.has(code) && !statuses.has(code))).toEqual(['InterestsChanged']);
+  expect([...listed].filter((code) => !texts.has(code) && !statuses.has(code))).toEqual([]);
 });
