@@ -18,7 +18,7 @@ const ANY_NUL = /\0/;
 /** A power failure leaves NULs at the end of a file, and another file may be appended to that. */
 const NUL_BEFORE_TEXT = /\0[^\s\0\u001a]/;
 
-const HINT = 'Name the encoding, such as --encoding windows-1252 or --encoding utf-16le, or save the text as UTF-8.';
+const HINT = 'Save the text as UTF-8, or name the encoding that it has, as in --encoding windows-1252 or utf-16le.';
 
 /** Parses the value of `--encoding`. */
 export function parseEncoding(label: string): string {

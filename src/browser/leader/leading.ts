@@ -260,7 +260,7 @@ export class Leading {
     if (version?.protocol === own.protocol || isForAnyProtocol(question)) return void this.#answer(tab, question);
     // A newer tab takes the lead, and then answers itself.
     if (version !== undefined && isNewer(version, own)) return;
-    const text = `A newer version of this app has opened the store ${name} in another tab. Reload this page.`;
+    const text = 'A newer version of this app has opened the store in another tab. Reload this page.';
     const error = serializeError(new HearsayError('VersionMismatch', text, { name }));
     this.#send({ type: 'answer', tab, id: question.id, error });
   }
