@@ -69,3 +69,11 @@ test.each([
   expect(text).toContain(request);
   expect(text).toContain(JSON.stringify(JSON.stringify({ value: body })).slice(1, -1));
 });
+
+test('of two edits of one field in an insert, the later one counts, and the store stays sound', async () => {
+  const { send, write, tasks } = await member('pushed');
+  const edits = ['Tea', 'Mate'].map((value) => ({ field: 'title', type: 'register', op: 'set', value }));
+  await write('POST', '/v1/rows/tasks/a', { op: 'insert', edits });
+  expect([tasks.get('a')?.title, tasks.conflicts('a').get()]).toEqual(['Mate', {}]);
+  expect((await send('POST', '/v1/verify', {})).text).toContain('"isGood":true');
+});
