@@ -30,6 +30,8 @@ import { ChunkWindow, type Departure } from './chunk-window.ts';
 const CHECK_MS = 1_000;
 /** How long an idle connection stays open. A member closes it after 90 s. */
 const IDLE_MS = 60_000;
+/** The same without the offer `keepsIdle`. A relay cannot tell that a connection is idle, so that one keeps other devices out. */
+const SHORT_IDLE_MS = 4_000;
 /** The wait for the first answer after being idle, beyond the slowest answer so far. */
 const RESUME_MS = 2_000;
 /** The wait for the member's greeting. */
@@ -73,6 +75,7 @@ export class FileConnection {
   /** Whether requests may be sent: the member has greeted, and has accepted the space. */
   #isGreeted = false;
   #isSpaceNamed = false;
+  #keepsIdle = false;
   #failure: HearsayError | undefined;
   #lastId = 0;
   #lastKey: string | undefined;
@@ -145,7 +148,7 @@ export class FileConnection {
     this.#queue.unshift(...this.#sent.values());
     this.#sent.clear();
     this.#use = 'active';
-    this.#isGreeted = this.#isSpaceNamed = false;
+    this.#isGreeted = this.#isSpaceNamed = this.#keepsIdle = false;
     this.#movedMs = performance.now();
     this.#window = new ChunkWindow();
     this.#dial = this.#newDial();
@@ -166,8 +169,9 @@ export class FileConnection {
     else this.close(String(message), code);
   }
 
-  /** Begins to send requests, within the member's `FileOffer`. */
-  #accept({ requestsMax }: FileHeader): void {
+  /** Begins to send requests, within the member's `FileOffer` if it has made one. */
+  #accept({ requestsMax, keepsIdle }: FileHeader): void {
+    this.#keepsIdle = keepsIdle === true;
     const offered = Number.isInteger(requestsMax) ? (requestsMax as number) : REQUESTS_MAX;
     this.#window.sizeMax = Math.max(REQUESTS_MAX, Math.min(offered, OFFERED_REQUESTS_MAX));
     this.#isGreeted = true;
@@ -238,8 +242,8 @@ export class FileConnection {
     this.#stopWaiting();
     this.#use = 'idle';
     this.#window.paused();
-    this.#dial.send(encodeFileMessage({ type: 'idle' }));
-    this.#timer = idle(setTimeout(this.#closeIdle, IDLE_MS));
+    if (this.#keepsIdle) this.#dial.send(encodeFileMessage({ type: 'idle' }));
+    this.#timer = idle(setTimeout(this.#closeIdle, this.#keepsIdle ? IDLE_MS : SHORT_IDLE_MS));
     for (const type of SLEEP_EVENTS) globalThis.addEventListener?.(type, this.#closeIdle, true);
   }
 

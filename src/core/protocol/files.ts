@@ -44,7 +44,7 @@ export const UNSENT_BYTES_MAX = REQUESTS_MAX * CHUNK_BYTES;
 export type FileOffer = {
   /** Replaces `REQUESTS_MAX`. */
   readonly requestsMax: number;
-  /** The leaf may keep the connection between transfers, if it sends `{ type: 'idle' }`. That has no answer. Leaves of 0.6.0 read this. */
+  /** The leaf may keep the connection between transfers, if it sends `{ type: 'idle' }`. That has no answer. */
   readonly keepsIdle: true;
 };
 

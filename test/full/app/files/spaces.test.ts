@@ -7,11 +7,12 @@ import { pipeline } from 'node:stream/promises';
 import { describe, expect, test } from 'vitest';
 import { WebSocket } from 'ws';
 import { encodeValue } from '../../../../crdts/types/register.ts';
+import { FileConnection } from '../../../../src/app/files/connection.ts';
 import { filesOf } from '../../../../src/app/files/index.ts';
 import { undoHistory } from '../../../../src/app/live/index.ts';
 import { hostOf } from '../../../../crdts/handles/host-owner.ts';
 import { open as openPage } from '../../../../src/browser/open.ts';
-import { CHUNK_BYTES } from '../../../../src/core/protocol/files.ts';
+import { CHUNK_BYTES, type FileRequest } from '../../../../src/core/protocol/files.ts';
 import {
   generateKey,
   type IssueOptions,
@@ -21,6 +22,8 @@ import {
   type Space,
   type Store,
 } from '../../../../src/index.ts';
+import { syncUrl } from '../../../../src/platform/transport/sync-url.ts';
+import { dialWebSocket } from '../../../../src/platform/transport/ws.ts';
 import { hashOf } from '../../../../src/runtime/files/records.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { contentsOf, digestOf, digestOfBlob, fileRecordsIn } from '../../../support/features/files.ts';
@@ -170,6 +173,18 @@ describe('[FILES] in a space', () => {
     write = [];
     await relay.spaces.reauthorize({ user: 'ann' });
     expect(await outcomeOf(upload)).toBe('NotPermitted');
+  });
+
+  test('an idle connection through a relay closes long before the usual minute', { timeout: 45_000 }, async () => {
+    const stores = await openCluster(2, { copies: 1 });
+    const [relay, holder] = stores as [Store, Store];
+    const [space] = heldBy(stores, holder) as [string];
+    const [url, dial] = [syncUrl(relay.address as string), Promise.resolve(dialWebSocket)];
+    const connection = await new Promise<FileConnection>((resolve) => {
+      const parts = { node: holder.status().node, url, dial, space, isLinked: () => true };
+      const made: FileConnection = new FileConnection({ ...parts, closed: () => resolve(made) });
+    });
+    await expect(connection.ask({} as FileRequest)).rejects.toThrow('idle');
   });
 
   test('come back with an undo, also after the member that received them has left', async () => {
