@@ -37,7 +37,7 @@ function isAddition({ path, decide }: Edit): boolean {
 
 export class DeadlineHost<W> implements Host<W> {
   declare readonly positions?: Positions;
-  /** The host of the store or view. `hearsay/live` finds the store through it (src/app/live/source.ts). */
+  /** The host of the store or view. `accessOf` finds the store through it (src/api/access/contract.ts). */
   readonly plainHost: Host<W>;
   readonly #key: Path;
   readonly #flag: Path;

@@ -93,8 +93,11 @@ export interface IndexedSpace {
 
 /** Except in `aroundWrite`, the store is in the middle of its own work when it calls these. So they must not write. */
 export interface Subscriber {
-  /** Called in place of each local write. `what` is its edits, the prefix that it removes, or null for a batch. */
-  aroundWrite(what: readonly Edit[] | Path | null, run: () => Write): Write;
+  /**
+   * Called in place of each local write. `what` is its edits, the prefix that it removes, or null for a batch. What the
+   * subscriber adds to `steps` is called once the write has ended for all subscribers, and may write.
+   */
+  aroundWrite(what: readonly Edit[] | Path | null, run: () => Write, steps: (() => void)[]): Write;
   /** Called before a record changes. With `isPrefix`, a removal is about to hide all records under `path`. */
   changing(path: Path, isPrefix?: boolean): void;
   /** A mirror is about to apply a frame. `pathsChanged` follows. */

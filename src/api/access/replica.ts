@@ -1,6 +1,6 @@
 /**
  * What src/app may ask about the replica of a space, or about its mirror in a follower tab (contract.ts). Unlike the reads
- * of a handle, these show no edit of an open batch and no unanswered write, and they include what a deadline or a
+ * of a handle, these show no edit of a running batch and no unanswered write, and they include what a deadline or a
  * large delete hides. They throw if the storage has failed or is closed.
  */
 import type { DotQueue, Dots } from '../../../crdts/causality/clock.ts';

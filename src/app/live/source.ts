@@ -229,7 +229,7 @@ export class Source implements Subscriber {
 
   // ---------------------------------------------------------------- called by the store
 
-  aroundWrite(what: readonly Edit[] | Path | null, run: () => Write): Write {
+  aroundWrite(what: readonly Edit[] | Path | null, run: () => Write, steps: (() => void)[]): Write {
     const isOutermost = this.#before === null;
     const before = (this.#before ??= new Map<Path, readonly Entry[]>());
     const touched = (this.#touched ??= []);
@@ -246,13 +246,14 @@ export class Source implements Subscriber {
         this.#before = this.#touched = null;
         edited = this.#view.endWrite(write !== undefined);
         // A value that was read inside a failed batch shows edits that were never applied.
-        if (write === undefined && what === null && touched.length > 0) this.#notify(this.#stepListeners, touched);
+        if (write === undefined && what === null && touched.length > 0)
+          steps.push(() => this.#notify(this.#stepListeners, touched));
       }
     }
     if (isOutermost) {
       const paths = edited.length === 0 ? touched : [...new Set([...touched, ...edited])];
       this.#notify(this.#writeListeners, before, write);
-      if (paths.length > 0) this.#notify(this.#stepListeners, paths);
+      if (paths.length > 0) steps.push(() => this.#notify(this.#stepListeners, paths));
     }
     return write;
   }

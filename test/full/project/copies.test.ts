@@ -94,6 +94,16 @@ describe('another copy with the same number', () => {
     expect(other.collection(member, definition).get('a')).toMatchObject({ title: 'Tea', votes: 2 });
   });
 
+  test('a listener of the store’s own copy may undo with the other one', async () => {
+    const other = await load(copyWith(INTERFACE_NUMBER));
+    const { leaf } = await openPair(OWN);
+    const history = other.undoHistory(leaf);
+    const tasks = OWN.collection(leaf, tasksOf(OWN));
+    later(tasks.row('a').subscribe((row) => void (row?.title === 'Tae' && history.undo())));
+    await tasks.insert({ id: 'a', title: 'Tae' });
+    expect(tasks.get('a')).toBeUndefined();
+  });
+
   test('validates with an index, and lists the refused row and document', async () => {
     const other = await load(copyWith(INTERFACE_NUMBER));
     const definition = tasksOf(other);

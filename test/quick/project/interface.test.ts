@@ -26,6 +26,8 @@ const FIXTURE = `test/fixtures/interfaces/${INTERFACE_NUMBER}.txt`;
 
 /** What one copy gets from another. */
 const CROSSING = {
+  'crdts/handles/host-owner.ts': ['HostOwner'],
+  'crdts/deadlines/deadline-host.ts': ['DeadlineHost'],
   'src/api/access/contract.ts': ['SpaceAccess', 'IndexedSpace'],
   'src/api/access/features.ts': ['IndexesFeature'],
   'src/core/replica/rules/validation/rule.ts': ['AnyRule'],

@@ -24,9 +24,8 @@ import type { PendingRemovals } from '../../../core/replica/data/pending-removal
 import { attachImported } from '../../access/imported.ts';
 
 /** What the store reports its changes to: the space's subscribers (subscribers.ts), or in a leader tab that tab's context. */
-export interface Observer
-  extends Pick<Subscriber, 'aroundWrite' | 'moved'>,
-    Partial<Pick<Subscriber, 'withdrawn' | 'destroyed'>> {
+export interface Observer extends Pick<Subscriber, 'moved'>, Partial<Pick<Subscriber, 'withdrawn' | 'destroyed'>> {
+  aroundWrite(what: readonly Edit[] | Path | null, run: () => Write): Write;
   pathsChanged(paths: readonly Path[] | null): void;
 }
 

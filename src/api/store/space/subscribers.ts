@@ -33,8 +33,14 @@ export class Subscribers implements Observer {
     if (this.#all.push(subscriber) === 1) this.#hook(this.#context.observed?.engine);
   }
 
-  aroundWrite(what: readonly Edit[] | Path | null, run: () => Write, at = this.#all.length - 1): Write {
-    return this.#all[at]!.aroundWrite(what, at === 0 ? run : () => this.aroundWrite(what, run, at - 1));
+  aroundWrite(what: readonly Edit[] | Path | null, run: () => Write): Write {
+    const steps: (() => void)[] = [];
+    const from = (at: number): Write => this.#all[at]!.aroundWrite(what, at === 0 ? run : () => from(at - 1), steps);
+    try {
+      return from(this.#all.length - 1);
+    } finally {
+      for (const step of steps) step();
+    }
   }
 
   pathsChanged(paths: readonly Path[] | null): void {
