@@ -32,7 +32,7 @@ import type { SpaceWork, TabWork } from '../status/tab-work.ts';
 import { StallLimit } from '../storage/stall-limit.ts';
 import type { LeafDial } from '../../api/access/features.ts';
 
-/** Older tabs call `open` and `keep` too (tabs.ts), so the arguments and answers of those two must not change. */
+/** Older tabs call `open`, `keep` and `list` too (tabs.ts), so the arguments and answers of those must not change. */
 type Method = 'open' | 'keep' | 'list' | 'keepUpToDate' | 'drop' | 'saved';
 
 /** A space's `StorageClosed` must reach the caller. Thrown, it would mean that the store has moved to another tab. */

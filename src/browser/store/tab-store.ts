@@ -1,8 +1,8 @@
 /**
  * The backend of a store that all tabs share. It forwards calls to the tab that has the store (tab-coordinator.ts).
  *
- * The method names that are passed to `onLeader` and `ask` are sent to other tabs, and must not change
- * (leader-calls.ts).
+ * The method names that are passed to `onLeader` and `ask` are sent to other tabs, so a change to them
+ * needs a new `TAB_PROTOCOL`.
  */
 import type { DestroyOptions } from '../../api/store/destroying.ts';
 import type { StoreBackend, StoreFeatures } from '../../api/store/store.ts';

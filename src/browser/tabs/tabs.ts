@@ -100,13 +100,13 @@ export interface Earlier {
 export type Question = { readonly id: number; readonly method: string; readonly values: readonly unknown[] };
 
 /**
- * Returns true for the calls that a tab needs to open the store and its spaces, to await its writes, and to keep the work
- * that was refused. Their arguments and answers must not change.
+ * Returns true for the calls that a tab needs to open the store and its spaces, to await its writes, and to show and keep
+ * the work that was refused. Their arguments and answers must not change.
  */
 export const isForAnyProtocol = ({ method, values: [first] }: Question): boolean =>
   method === 'spaces'
-    ? first === 'open' || first === 'keep'
-    : ['give', 'replicate', 'forget', 'changeRefusals'].includes(method);
+    ? first === 'open' || first === 'keep' || first === 'list'
+    : ['give', 'replicate', 'forget', 'changeRefusals', 'renewToken'].includes(method);
 
 export type ToLeader = {
   readonly tab: string;

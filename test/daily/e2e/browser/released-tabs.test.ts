@@ -158,6 +158,7 @@ describe.skipIf(command === undefined || !hasRelease(PREVIOUS))(`beside ${PREVIO
       return Promise.all(calls.map((call) => call.catch(({ code }) => code)));
     });
     expect(errors).toEqual(['VersionMismatch', 'VersionMismatch', 'VersionMismatch']);
+    expect(await old.evaluate(() => store.device.list())).not.toEqual([]);
 
     await old.evaluate(() => {
       for (const each of [store, space]) void each.counter('n').add(10);
