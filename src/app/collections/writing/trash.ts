@@ -28,8 +28,12 @@ export function checkHasTrash({ name, trash }: Definition): void {
   if (trash === undefined) throw invalidOption(`${name} has no trash. Define it with the option trash.`);
 }
 
-const isMarked = (table: Table, id: string): boolean =>
-  table.canHave(id) && isMarkedAt(parentsOf(table.hub).records, `${table.definition.name}/${id}`);
+/** A corrupt mark counts as none, so that it does not keep the other rows in the trash. */
+function isMarked(table: Table, id: string): boolean {
+  const { definition, hub } = table;
+  const { records } = parentsOf(hub);
+  return table.canHave(id) && isTrashed(records, definition, id) && isMarkedAt(records, `${definition.name}/${id}`);
+}
 
 /** Throws `RowExists` if an insert would meet a row in the trash, or adopt the children of a purged one. */
 export function checkIdIsFree({ definition: { name, trash }, hub }: Table, id: string): void {

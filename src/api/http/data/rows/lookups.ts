@@ -113,10 +113,15 @@ export class RowLookup {
     }
   }
 
-  /** Throws `RecordDamaged`, as the caller's own read of the row would. */
+  /** A corrupt row stays a candidate, because the caller may not need to read it. */
   #hasLost(space: LookupSpace, id: string, hash: number): boolean {
-    const signature = this.#signatureAt(space, `${this.#name}/${id}`);
-    return signature === undefined || hashOf(signature) !== hash;
+    try {
+      const signature = this.#signatureAt(space, `${this.#name}/${id}`);
+      return signature === undefined || hashOf(signature) !== hash;
+    } catch (error) {
+      if (hasCode(error, ['RecordDamaged'])) return false;
+      throw error;
+    }
   }
 
   #signatureAt(space: LookupSpace, key: string): string | undefined {
