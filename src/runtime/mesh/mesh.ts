@@ -110,7 +110,6 @@ export interface DialledLink {
   readonly node: string;
   readonly url: string;
   readonly connection: Connection;
-  /** Whether the member accepts channels. */
   /** Made on first use. */
   channels?: Channels;
 }

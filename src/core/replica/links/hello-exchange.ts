@@ -221,8 +221,11 @@ export class HelloExchange {
   }
 
   /** Peers of every release take this code for an outage: they keep their data, and dial again later. */
-  #turnAway(link: Link, { node, name, role }: Hello): void {
-    this.#parts.effect({ type: 'outdated', link: link.id, node: link.proven?.node ?? hex(node), name, role });
+  #turnAway(link: Link, hello: Hello): void {
+    const { node, role } = link.proven ?? { node: hex(hello.node), role: hello.role };
+    // Nobody needs to upgrade a node that was removed.
+    if (this.#parts.cluster.refusalOf({ node, role }) === null)
+      this.#parts.effect({ type: 'outdated', link: link.id, node, name: hello.name, role });
     this.hangUp(link, 'VersionMismatch', OUTDATED_REASONS[role]);
   }
 

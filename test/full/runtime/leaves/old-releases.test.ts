@@ -3,10 +3,14 @@
  * leaves, except those that cannot be told from the previous release's. No leaf loses any work.
  */
 import { describe, expect, test } from 'vitest';
+import { endOfPrefix } from '../../../../crdts/encoding/path.ts';
+import { hostOf } from '../../../../crdts/handles/host-owner.ts';
+import { liveEntries } from '../../../../crdts/records/record.ts';
 import { Client } from '../../../../src/api/client/index.ts';
 import { diagnose } from '../../../../src/api/diagnosis/diagnosis.ts';
 import { refusedActions } from '../../../../src/app/accounts/index.ts';
 import { filesOf } from '../../../../src/app/files/index.ts';
+import { NOTICES } from '../../../../src/core/cluster/notices.ts';
 import { AGREEMENT_QUERY } from '../../../../src/core/protocol/agreement-leaf.ts';
 import { FILES_QUERY } from '../../../../src/core/protocol/files.ts';
 import { OUTDATED_REASONS } from '../../../../src/core/protocol/messages.ts';
@@ -321,9 +325,14 @@ test.skipIf(!hasRelease('0.1.0c'))(
     await old.synced();
     await old.close();
 
-    await upgrade(before, asMember);
+    const member = await upgrade(before, asMember);
     const leaf = await openStore(asLeaf);
     await leaf.synced();
-    expect(refusedActions(leaf).get()).toMatchObject([{ reason: 'No.', writes: { length: 20 }, missingCount: 5 }]);
+    const actions = refusedActions(leaf);
+    expect(actions.get()).toMatchObject([{ reason: 'No.', writes: { length: 20 }, missingCount: 5 }]);
+    const notices = () => [...hostOf(member).scan(NOTICES, endOfPrefix(NOTICES))];
+    await until(() => notices().every(([, entries]) => liveEntries(entries, 0).length === 0));
+    await actions.dismiss(actions.get()[0]!.id);
+    await until(() => actions.get().length === 0);
   },
 );

@@ -150,6 +150,7 @@ export class Notices {
    * written after its compensating writes, so the leaf waits for those too.
    */
   announce(link: Link, entries: readonly Dot[]): void {
+    if (link.info?.role !== 'leaf') return;
     const dots = clockOf(entries);
     for (const actor of [...dots.actors()]) {
       const last = dots.max(actor);
