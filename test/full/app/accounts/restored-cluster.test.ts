@@ -2,8 +2,11 @@
 import { cpSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { z } from 'zod';
+import { hostOf } from '../../../../crdts/handles/host-owner.ts';
+import { ID_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
 import { refusedWrites } from '../../../../src/app/accounts/index.ts';
 import { collection, counter, defineCollection, rowRules, schemaRule } from '../../../../src/app/collections/index.ts';
+import { mapAt } from '../../../../src/core/schema/row-records.ts';
 import { generateKey, issueToken, type Store } from '../../../../src/index.ts';
 import { startProxy } from '../../../support/network/proxy.ts';
 import { afterEachTidy, later, openStore, QUICK, temporaryDir, until } from '../../../support/stores.ts';
@@ -77,7 +80,8 @@ test("Ann's rows survive a restore, although Bob's device passes them on first",
   expect([ann, bob].map((leaf) => refusedWrites(leaf).get())).toEqual([[], []]);
 });
 
-const DECISIONS = ['open', 'decline'];
+// While the leaf has the tombstones of its delete, its row is held back until the operator decides.
+const DECISIONS = ['no decision', 'open', 'decline'] as const;
 
 test.each(DECISIONS)('accepted writes to a row survive its refused delete, a restore and %s', async (decision) => {
   const products = defineCollection('products', { price: z.number(), sold: counter() });
@@ -111,14 +115,15 @@ test.each(DECISIONS)('accepted writes to a row survive its refused delete, a res
   await bob.synced();
   const refused = refusedWrites(bob).get();
   expect(refused).not.toEqual([]);
+  const isPruned = (): boolean => hostOf(bob).entries(mapAt('products/tea') + ID_SUFFIX).length === 1;
+  if (decision === 'no decision') await until(isPruned);
   await member.close();
   await until(() => bob.status().sync === 'cut off');
 
   member = await startMember(backup);
   await bob.synced();
-  // If the leaf still has the tombstones of its delete, the row is held back until the operator decides.
   expect(rows.get('tea')).toMatchObject({ price: 4, sold: 7 });
-  await member.recovery[decision]();
+  if (decision !== 'no decision') await member.recovery[decision]();
   await until(() => bob.status().leaf?.keepsLostUntilMs === undefined);
   await bob.synced();
   expect(member.map('products/tea').toObject()).toMatchObject({ price: 4, sold: 7 });
