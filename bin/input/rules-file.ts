@@ -106,7 +106,7 @@ const needsTool = (error: unknown): boolean =>
 
 /** `open` refuses a rule from a copy of hearsay that does not fit. That of 0.6.0 has `judgeBatch`, and no number. */
 const isRule = (rule: unknown): rule is AnyRule =>
-  typeof rule === 'function' || Symbol.for('hearsay.interface') in Object(rule) || 'judgeBatch' in Object(rule);
+  typeof rule === 'function' || 'questionsAbout' in Object(rule) || 'judgeBatch' in Object(rule);
 
 /** A module that was compiled to CommonJS has all its exports in the default one. */
 function defaultOf({ default: exported }: Exports): unknown {

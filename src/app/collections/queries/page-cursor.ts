@@ -46,7 +46,8 @@ function cursorOf(last: ValidRow, order: Order): string {
   const { sorts = [], search } = order;
   const values = sorts.map(([name]) => (name === RELEVANCE ? search!.rankOf(last.row) : valueIn(last, name)));
   const parts = [nameOfOrder(order), ...values.map(textOf)];
-  return toBase64url(new TextEncoder().encode(JSON.stringify(parts)));
+  // Under jsdom, `encode` returns an array of another realm, which the library refuses.
+  return toBase64url(new Uint8Array(new TextEncoder().encode(JSON.stringify(parts))));
 }
 
 /** Returns a row that sorts like the last one of the cursor's page. Throws `InvalidOption`. */

@@ -80,7 +80,7 @@ class LateSeeds {
     const host = source.access;
     try {
       // A *widened* leaf has begun to hold more key prefixes, and may still lack their records
-      // (crdts/engine/earlier-clocks.ts). `observed` is undefined once the store is destroyed.
+      // (crdts/engine/earlier-clocks.ts). `replica` is undefined once the store is destroyed.
       if (!source.isSettled || source.isLoading || host.shared.replica?.isWidened !== false) return false;
       if (!hasOutlivedDelete(host, map)) return true;
       const ids = ofKind(host.entries(map + ID_SUFFIX), 'live')
