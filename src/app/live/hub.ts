@@ -85,12 +85,16 @@ export class Hub {
     this.#held.delete(cursor);
   }
 
-  /** Notes what a write rule or a running batch reads ahead of the next step. It wakes nobody: that step does. */
+  /** Notes what a write rule, a running batch or another copy's listener reads ahead of the next step. It wakes nobody: that step does. */
   noteBypassed(): void {
     const paths = this.source.takeBypassed();
     if (paths?.length !== 0) this.#note(paths);
-    const { touched } = this.source;
-    if (!touched) return;
+    const { beforeStep, touched } = this.source;
+    for (const written of beforeStep) this.#noteOnce(written);
+    if (touched) this.#noteOnce(touched);
+  }
+
+  #noteOnce(touched: readonly Path[]): void {
     const count = this.#notedCounts.get(touched) ?? 0;
     this.#notedCounts.set(touched, touched.length);
     if (count < touched.length) this.#note(touched.slice(count));

@@ -66,6 +66,8 @@ export class Source implements Subscriber {
   readonly access: SpaceAccess;
   readonly shared: SharedSpace;
   readonly isLeaf: boolean;
+  /** The paths of each write that has ended, and whose step has yet to begin. */
+  readonly beforeStep: (readonly Path[])[] = [];
   readonly #view: ConsistentView;
   readonly #expiredKeys: ExpiredKeys;
   readonly #stepListeners = new Set<StepListener>();
@@ -246,16 +248,24 @@ export class Source implements Subscriber {
         this.#before = this.#touched = null;
         edited = this.#view.endWrite(write !== undefined);
         // A value that was read inside a failed batch shows edits that were never applied.
-        if (write === undefined && what === null && touched.length > 0)
-          steps.push(() => this.#notify(this.#stepListeners, touched));
+        if (write === undefined && what === null && touched.length > 0) steps.push(this.#stepFor(touched));
       }
     }
     if (isOutermost) {
       const paths = edited.length === 0 ? touched : [...new Set([...touched, ...edited])];
       this.#notify(this.#writeListeners, before, write);
-      if (paths.length > 0) steps.push(() => this.#notify(this.#stepListeners, paths));
+      if (paths.length > 0) steps.push(this.#stepFor(paths));
     }
     return write;
+  }
+
+  /** A listener of another copy of hearsay may read through this one before the step is taken. */
+  #stepFor(paths: readonly Path[]): () => void {
+    this.beforeStep.push(paths);
+    return () => {
+      this.beforeStep.pop();
+      this.#notify(this.#stepListeners, paths);
+    };
   }
 
   #note(what: readonly Edit[] | Path, before: Map<Path, readonly Entry[]>, touched: Path[]): void {

@@ -94,14 +94,22 @@ describe('another copy with the same number', () => {
     expect(other.collection(member, definition).get('a')).toMatchObject({ title: 'Tea', votes: 2 });
   });
 
-  test('a listener of the store’s own copy may undo with the other one', async () => {
+  test('a listener of the store’s own copy may read and undo with the other one', async () => {
     const other = await load(copyWith(INTERFACE_NUMBER));
     const { leaf } = await openPair(OWN);
     const history = other.undoHistory(leaf);
     const tasks = OWN.collection(leaf, tasksOf(OWN));
-    later(tasks.row('a').subscribe((row) => void (row?.title === 'Tae' && history.undo())));
+    const count = other.collection(leaf, tasksOf(other)).count();
+    later(count.subscribe(() => {}));
+    const counts = [count.get()];
+    const undoTypo = (row?: { title: string }): void => {
+      if (row?.title !== 'Tae') return;
+      counts.push(count.get());
+      void history.undo();
+    };
+    later(tasks.row('a').subscribe(undoTypo));
     await tasks.insert({ id: 'a', title: 'Tae' });
-    expect(tasks.get('a')).toBeUndefined();
+    expect([...counts, count.get(), tasks.get('a')]).toEqual([0, 1, 0, undefined]);
   });
 
   test('validates with an index, and lists the refused row and document', async () => {
