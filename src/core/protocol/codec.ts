@@ -221,7 +221,7 @@ function fieldsOf(m: Message): unknown[] {
     case 'held':
       return [m.dots];
     case 'keeping':
-      return [m.dots, m.isHidden];
+      return [m.dots, m.isHidden, m.replaced];
     case 'postponed':
       return [m.dots, m.members];
     case 'check':
@@ -489,7 +489,7 @@ function read(type: Message['type'], items: Items): Message {
     case 'held':
       return { type, dots: items.bytes() };
     case 'keeping':
-      return { type, dots: items.bytes(), isHidden: items.flag() };
+      return { type, dots: items.bytes(), isHidden: items.flag(), replaced: items.bytes() };
     case 'postponed':
       return { type, dots: items.bytes(), members: items.ids(LINKED_MAX) };
     case 'check':

@@ -327,6 +327,8 @@ export interface Keeping {
   readonly dots: Uint8Array;
   /** The leaf has lost the right to all that data. */
   readonly isHidden: boolean;
+  /** The leaf's own lost events that its pending ones have replaced. Only a return can deliver them. */
+  readonly replaced: Uint8Array;
 }
 
 /** From a member to a leaf that has sent `keeping`: it has neither stored nor reverted `dots`. No round on this link completes them. */

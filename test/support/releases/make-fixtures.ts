@@ -246,7 +246,7 @@ function someMessages(): { name: string; number: number; message: Message }[] {
     ['holds', { type: 'holds', dots, node: bytes(16) }],
     ['postponed', { type: 'postponed', dots, members: bytes(32) }],
     ['declined', { type: 'declined', dots }],
-    ['keeping', { type: 'keeping', dots, isHidden: true }],
+    ['keeping', { type: 'keeping', dots, isHidden: true, replaced: dots }],
     ['held', { type: 'held', dots }],
     ['given-up', { type: 'given-up', window: bytes(8) }],
     ['rights-notes', { type: 'rights-notes', notes: bytes(40) }],

@@ -27,6 +27,8 @@ import { RECONNECT } from './returns.ts';
 
 /** The events that `keeping` names. When the member has them all, the leaf names the next ones. */
 const SAMPLE_DOTS = 64;
+/** Beyond this, `keeping` calls all the leaf's own lost events replaced. That is shorter, and only holds back more. */
+const REPLACED_INTERVALS_MAX = 1_000;
 
 const IS_LAST_COPY: Key = 'h\0\0sp';
 
@@ -101,10 +103,23 @@ export class KeptData {
     const isHidden = shown.isEmpty;
     const dots = isHidden ? firstOf(this.#parts.hidden().lacking) : shown;
     if (dots.isEmpty && !link.isReturning && lastCopyCountIn(store) > 0) store.delete(IS_LAST_COPY);
-    if (dots.equals(link.keeps ?? new Clock())) return;
+    const replaced = isHidden ? new Clock() : this.#ownReplaced(link);
+    if (dots.equals(link.keeps ?? new Clock()) && replaced.equals(link.keepsReplaced ?? new Clock())) return;
     link.keeps = dots.isEmpty ? null : dots;
     link.keepsOnlyHidden = isHidden;
-    link.send({ type: 'keeping', dots: encodeClock(dots), isHidden }, this.#core.batch());
+    link.keepsReplaced = replaced;
+    link.send(
+      { type: 'keeping', dots: encodeClock(dots), isHidden, replaced: encodeClock(replaced) },
+      this.#core.batch(),
+    );
+  }
+
+  #ownReplaced(link: Link): Clock {
+    const own = this.#parts.wait.lostAt(link);
+    for (const actor of [...own.actors()])
+      if (!this.#core.identity.isOwn(actor)) own.remove(actor, 1, Number.MAX_SAFE_INTEGER);
+    const replaced = this.#core.confirmed()?.replacedDots.intersect(own) ?? new Clock();
+    return replaced.intervalCount > REPLACED_INTERVALS_MAX ? own : replaced;
   }
 
   #sample(link: Link, { lost, unsearched }: Search): Clock {

@@ -4,7 +4,7 @@
  * ⚑ lost-everywhere: a device is listed only once every other member has answered that it lacks those events too. So a member
  * that is merely behind never calls for the operator. The list is that of src/core/cluster/turned-away.ts.
  */
-import type { Clock } from '../../../../crdts/causality/clock.ts';
+import { Clock } from '../../../../crdts/causality/clock.ts';
 import { type Attempt, editOfList, isListed } from '../../cluster/turned-away.ts';
 import { encodeClock } from '../../sync/clocks/wire-clock.ts';
 import type { Core, Now } from '../../sync/core.ts';
@@ -73,7 +73,10 @@ export class KeptReports {
       core.log('warn', 'a device has saved data that the cluster lacks; run "hearsay recovery status"', { ...attempt });
     if (link.keeps !== null && link.info?.keepsLost === true) {
       const { keeps, keepsOnlyHidden: isHidden } = link;
-      link.send({ type: 'keeping', dots: encodeClock(keeps), isHidden }, core.batch());
+      link.send(
+        { type: 'keeping', dots: encodeClock(keeps), isHidden, replaced: encodeClock(new Clock()) },
+        core.batch(),
+      );
     }
     if (core.space) return core.space.deviceKeeps(attempt, isKeeping);
     const edit = editOfList(core.engine, attempt, isKeeping, now().wallMs);

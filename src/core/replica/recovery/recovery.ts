@@ -205,9 +205,10 @@ export class Recovery {
   // ---------------------------------------------------------------- before the operator decides
 
   /** Handles the message `keeping`. */
-  keeping(link: Link, { dots, isHidden }: Keeping): void {
+  keeping(link: Link, { dots, isHidden, replaced }: Keeping): void {
     if (link.rights === null) return;
     link.keepsOnlyHidden = isHidden;
+    link.keepsReplaced = readClock(link, replaced);
     this.#reports.keeping(link, readClock(link, dots));
   }
 

@@ -230,3 +230,15 @@ describe('a narrower token', () => {
     expect(isStored(ann, 'Mend the roof')).toBe(false);
   });
 });
+
+test('[history-kept] a saved write comes back although a forbidden one has replaced it on the device', () => {
+  const { cluster, ann, whole } = lose(({ data }) => void data.register('note').set('saved'));
+  cluster.restore();
+  ann.data.register('note').set(FORBIDDEN);
+  cluster.bringBack(ann);
+  cluster.run(LONG_MS);
+  cluster.openWindow();
+  cluster.run(LONG_MS);
+  expect([contentsOf(cluster.member), contentsOf(ann)]).toEqual([whole, whole]);
+  expect(ann.refused).toContain('note');
+});

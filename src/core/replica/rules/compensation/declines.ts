@@ -109,12 +109,14 @@ export class Declines {
   /** Holds back the new events of the records, and those in `range`. Returns false if the batch must be postponed instead. */
   holdBack({ all, changed }: ValidationResult, range = NOTHING): boolean {
     const { clock } = this.#core.engine;
-    const { keeps, held } = this.#link;
+    const { keeps, keepsReplaced, held } = this.#link;
     // The events that the leaf has named are here. It is about to name others, or to say that it keeps nothing.
     if (clock.contains(held) && clock.contains(keeps ?? NOTHING)) return false;
     if (Math.max(this.#heldKeys.size, held.intervalCount) >= HELD_MAX) return false;
     const dots = clockOf(all.flatMap(({ record }) => record.entries.filter((entry) => this.#isNew(entry))));
     dots.addAll(range.minus(clock));
+    // The batch may have replaced saved values on the leaf. If its round completed those, a return could not bring them back.
+    if (keepsReplaced !== null) dots.addAll(keepsReplaced.minus(clock).minus(held));
     for (const { path, before, after } of changed) {
       this.#heldKeys.add(nameAt(path, 0));
       this.#replacedByHeld.addAll(clockOf(except(before, after)));
