@@ -12,7 +12,7 @@ const MUTANTS: readonly { name: string; options: BoardOptions; message: RegExp; 
     name: 'a follower tab ignores the stored unsent writes',
     options: { tabs: 2 },
     message: /does not mark .* of batch/,
-    patches: [['app/live/unsent/unsent-keys', 'here ?? replica.unsentEvents()', 'here']],
+    patches: [['app/live/unsent/unsent-keys', 'here ?? replica.unsentEvents()', 'here ?? { forEach() {} }']],
   },
   {
     name: 'a mark outlasts the upload',
