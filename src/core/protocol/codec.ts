@@ -218,10 +218,11 @@ function fieldsOf(m: Message): unknown[] {
     case 'refusal':
     case 'unsettled':
     case 'declined':
-    case 'held':
       return [m.dots];
+    case 'held':
+      return [m.dots, m.replaced];
     case 'keeping':
-      return [m.dots, m.isHidden, m.replaced];
+      return [m.dots, m.isHidden, m.alsoHeld];
     case 'postponed':
       return [m.dots, m.members];
     case 'check':
@@ -486,10 +487,11 @@ function read(type: Message['type'], items: Items): Message {
     case 'refusal':
     case 'unsettled':
     case 'declined':
-    case 'held':
       return { type, dots: items.bytes() };
+    case 'held':
+      return { type, dots: items.bytes(), replaced: items.bytes() };
     case 'keeping':
-      return { type, dots: items.bytes(), isHidden: items.flag(), replaced: items.bytes() };
+      return { type, dots: items.bytes(), isHidden: items.flag(), alsoHeld: items.bytes() };
     case 'postponed':
       return { type, dots: items.bytes(), members: items.ids(LINKED_MAX) };
     case 'check':

@@ -327,14 +327,16 @@ export interface Keeping {
   readonly dots: Uint8Array;
   /** The leaf has lost the right to all that data. */
   readonly isHidden: boolean;
-  /** The leaf's own lost events that its pending ones have replaced. Only a return can deliver them. */
-  readonly replaced: Uint8Array;
+  /** Own events of the leaf, some of which a held batch may have overwritten. No round may complete those that have not arrived. */
+  readonly alsoHeld: Uint8Array;
 }
 
 /** From a member to a leaf that has sent `keeping`: it has neither stored nor reverted `dots`. No round on this link completes them. */
 export interface Held {
   readonly type: 'held';
   readonly dots: Uint8Array;
+  /** The member's values that the batch would have replaced. */
+  readonly replaced: Uint8Array;
 }
 
 /** From a member to a leaf, before its `ask`: the operator has declined the recovery window with this id, of 8 bytes. */

@@ -119,7 +119,8 @@ function handle(parts: Components, peer: Peer, message: Message, number: number,
       return sender.declined(decodeClock(message.dots));
     case 'held':
       checkIsMember(link);
-      return sender.held(decodeClock(message.dots));
+      sender.held(decodeClock(message.dots));
+      return parts.roleHooks.handle(peer, message, now);
     case 'given-up':
       checkIsMember(link);
       if (parts.core.role === 'leaf') link.declinedWindow = hex(message.window);

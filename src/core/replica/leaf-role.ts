@@ -95,6 +95,7 @@ export class LeafRole implements RoleHooks {
 
   handle({ link }: Peer, message: RoleMessage): void {
     if (message.type === 'seat') this.#writerId.onOffer(link, message);
+    if (message.type === 'held') this.#kept.held(link, message);
     if (message.type === 'keeping') this.#kept.listed(link);
     if (message.type === 'rights-notes') this.#notes.received(link, message.notes);
   }

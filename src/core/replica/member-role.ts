@@ -274,6 +274,8 @@ export class MemberRole implements RoleHooks {
         return this.#leafQuorums.asked(link, message, now);
       case 'linked':
         return this.#secondHop.onLinked(link, message);
+      case 'held':
+        return;
       case 'keeping':
         return this.recovery.keeping(link, message);
       case 'rights-notes':

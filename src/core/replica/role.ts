@@ -94,6 +94,7 @@ export type RoleMessage = Extract<
       | 'buckets'
       | 'fetch'
       | 'fetched'
+      | 'held'
       | 'holds'
       | 'keeping'
       | 'linked'

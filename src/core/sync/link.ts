@@ -159,8 +159,8 @@ export class Link {
   keeps: Clock | null = null;
   /** Whether they are all in hidden records. No refusal can erase those, so none is held back. */
   keepsOnlyHidden = false;
-  /** See `Keeping.replaced`. */
-  keepsReplaced: Clock | null = null;
+  /** See `Keeping.alsoHeld`. */
+  alsoHeld: Clock | null = null;
   /** The leaf's events that the member has held back on this link (rules/compensation/declines.ts and sender.ts add them). */
   readonly held = new Clock();
 

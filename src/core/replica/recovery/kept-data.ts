@@ -18,8 +18,9 @@ import { Clock, clockOf, dotsOf } from '../../../../crdts/causality/clock.ts';
 import type { Dot } from '../../../../crdts/causality/dot.ts';
 import { SYSTEM } from '../../../../crdts/encoding/path.ts';
 import type { Key, OrderedStore } from '../../../../crdts/ordered/store.ts';
+import type { Held } from '../../protocol/messages.ts';
 import type { AuthorWait } from '../../sync/author-wait.ts';
-import { encodeClock } from '../../sync/clocks/wire-clock.ts';
+import { decodeClock, encodeClock } from '../../sync/clocks/wire-clock.ts';
 import type { Core } from '../../sync/core.ts';
 import type { Link } from '../../sync/link.ts';
 import type { HiddenRecords } from '../leaves/hidden-records.ts';
@@ -27,8 +28,6 @@ import { RECONNECT } from './returns.ts';
 
 /** The events that `keeping` names. When the member has them all, the leaf names the next ones. */
 const SAMPLE_DOTS = 64;
-/** Beyond this, `keeping` calls all the leaf's own lost events replaced. That is shorter, and only holds back more. */
-const REPLACED_INTERVALS_MAX = 1_000;
 
 const IS_LAST_COPY: Key = 'h\0\0sp';
 
@@ -96,6 +95,32 @@ export class KeptData {
     if (link.keeps !== null) this.#core.engine.store.put(IS_LAST_COPY, Uint8Array.of(1));
   }
 
+  /**
+   * Handles the message `held`. A round sends each record as it is now, so a held batch may hide saved work at its paths:
+   *
+   * 1. The backup has the title "a". Ann overwrites it with "b", or deletes it, and that is saved and lost.
+   * 2. Offline, she writes a forbidden title. The member holds that back, and never sees the saved write.
+   * 3. If her round completed the saved event, no return could deliver it, and the refusal would bring back "a".
+   *
+   * So if the member's values there differ from the confirmed ones, the leaf has its saved events held back too. It does the
+   * same with its pending events if the batch is one of them.
+   */
+  held(link: Link, message: Held): void {
+    const { engine, identity } = this.#core;
+    const [search, confirmed] = [this.#searches.get(link), this.#core.confirmed()];
+    if (search === undefined || confirmed === undefined) return;
+    const dots = decodeClock(message.dots);
+    const paths = new Set(engine.walk(dots.clone(), Infinity).map(({ path }) => path));
+    const earlier = clockOf([...paths].flatMap((path) => confirmed.replacedAt(path)));
+    const saved = new Clock();
+    search.lost.forEach((actor, from, to) => identity.isOwn(actor) && saved.add(actor, from, to));
+    const more = dots.overlaps(confirmed.pending) ? confirmed.pending : new Clock();
+    if (earlier.overlaps(saved) || !earlier.contains(decodeClock(message.replaced))) more.addAll(saved);
+    if ((link.alsoHeld ??= new Clock()).contains(more)) return;
+    link.alsoHeld.addAll(more);
+    this.#send(link);
+  }
+
   #tell(link: Link): void {
     const { store } = this.#core.engine;
     // A recovery window takes back all that is not hidden.
@@ -103,23 +128,15 @@ export class KeptData {
     const isHidden = shown.isEmpty;
     const dots = isHidden ? firstOf(this.#parts.hidden().lacking) : shown;
     if (dots.isEmpty && !link.isReturning && lastCopyCountIn(store) > 0) store.delete(IS_LAST_COPY);
-    const replaced = isHidden ? new Clock() : this.#ownReplaced(link);
-    if (dots.equals(link.keeps ?? new Clock()) && replaced.equals(link.keepsReplaced ?? new Clock())) return;
+    if (dots.equals(link.keeps ?? new Clock())) return;
     link.keeps = dots.isEmpty ? null : dots;
     link.keepsOnlyHidden = isHidden;
-    link.keepsReplaced = replaced;
-    link.send(
-      { type: 'keeping', dots: encodeClock(dots), isHidden, replaced: encodeClock(replaced) },
-      this.#core.batch(),
-    );
+    this.#send(link);
   }
 
-  #ownReplaced(link: Link): Clock {
-    const own = this.#parts.wait.lostAt(link);
-    for (const actor of [...own.actors()])
-      if (!this.#core.identity.isOwn(actor)) own.remove(actor, 1, Number.MAX_SAFE_INTEGER);
-    const replaced = this.#core.confirmed()?.replacedDots.intersect(own) ?? new Clock();
-    return replaced.intervalCount > REPLACED_INTERVALS_MAX ? own : replaced;
+  #send(link: Link): void {
+    const [dots, alsoHeld] = [encodeClock(link.keeps ?? new Clock()), encodeClock(link.alsoHeld ?? new Clock())];
+    link.send({ type: 'keeping', dots, isHidden: link.keepsOnlyHidden, alsoHeld }, this.#core.batch());
   }
 
   #sample(link: Link, { lost, unsearched }: Search): Clock {

@@ -74,7 +74,7 @@ export class KeptReports {
     if (link.keeps !== null && link.info?.keepsLost === true) {
       const { keeps, keepsOnlyHidden: isHidden } = link;
       link.send(
-        { type: 'keeping', dots: encodeClock(keeps), isHidden, replaced: encodeClock(new Clock()) },
+        { type: 'keeping', dots: encodeClock(keeps), isHidden, alsoHeld: encodeClock(new Clock()) },
         core.batch(),
       );
     }

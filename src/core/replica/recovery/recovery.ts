@@ -205,10 +205,10 @@ export class Recovery {
   // ---------------------------------------------------------------- before the operator decides
 
   /** Handles the message `keeping`. */
-  keeping(link: Link, { dots, isHidden, replaced }: Keeping): void {
+  keeping(link: Link, { dots, isHidden, alsoHeld }: Keeping): void {
     if (link.rights === null) return;
     link.keepsOnlyHidden = isHidden;
-    link.keepsReplaced = readClock(link, replaced);
+    link.alsoHeld = readClock(link, alsoHeld);
     this.#reports.keeping(link, readClock(link, dots));
   }
 

@@ -284,6 +284,11 @@ export class ConfirmedState {
     return [...this.#inOrder].filter((kept) => this.#belongsToState(kept));
   }
 
+  /** Like `replaced`, for one record. */
+  replacedAt(path: Path): Entry[] {
+    return (this.#byPath.get(path) ?? []).filter((kept) => this.#belongsToState(kept)).map(({ entry }) => entry);
+  }
+
   get replacedDots(): Clock {
     return clockOf(this.replaced.map(({ entry }) => entry));
   }

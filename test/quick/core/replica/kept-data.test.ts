@@ -231,14 +231,44 @@ describe('a narrower token', () => {
   });
 });
 
-test('[history-kept] a saved write comes back although a forbidden one has replaced it on the device', () => {
-  const { cluster, ann, whole } = lose(({ data }) => void data.register('note').set('saved'));
-  cluster.restore();
-  ann.data.register('note').set(FORBIDDEN);
-  cluster.bringBack(ann);
-  cluster.run(LONG_MS);
-  cluster.openWindow();
-  cluster.run(LONG_MS);
-  expect([contentsOf(cluster.member), contentsOf(ann)]).toEqual([whole, whole]);
-  expect(ann.refused).toContain('note');
+describe('a device has overwritten saved work offline', () => {
+  /** Ann's story of one key, by its phase. Undefined deletes it. */
+  type Writes = readonly (string | undefined)[];
+  const PHASES: Writes[] = [[], ['a'], [undefined], ['a', 'b'], ['a', undefined]];
+  const UNSENT: Writes[] = [[], ['c'], [undefined], [FORBIDDEN], ['c', FORBIDDEN], [undefined, FORBIDDEN]];
+  const stories = [[], ['old']].flatMap((early) =>
+    PHASES.flatMap((saved) => UNSENT.map((unsent) => ({ early, saved, unsent }))),
+  );
+
+  function play(story: (typeof stories)[number], isRestart: boolean) {
+    const cluster = new LostCluster();
+    const ann = cluster.device('ann');
+    const write = (values: Writes): void => {
+      const note = ann.data.register('note');
+      for (const value of values) void (value === undefined ? note.delete() : note.set(value));
+    };
+    write(story.early);
+    cluster.backUp();
+    write(story.saved);
+    cluster.run();
+    cluster.restore(isRestart);
+    write(story.unsent);
+    ann.data.register('other').set(FORBIDDEN);
+    cluster.bringBack(ann);
+    cluster.run(20_000);
+    const undecided = { listed: cluster.listed, refused: ann.refused };
+    cluster.openWindow();
+    cluster.run(20_000);
+    return { undecided, contents: [contentsOf(cluster.member), contentsOf(ann)] };
+  }
+
+  test('[history-kept] every such story of one key ends as after a restart, once the window opens', () => {
+    for (const story of stories)
+      expect(play(story, false).contents, JSON.stringify(story)).toEqual(play(story, true).contents);
+  });
+
+  test('a refusal of another key does not wait for the operator', () => {
+    const { undecided } = play({ early: ['old'], saved: ['a'], unsent: ['c'] }, false);
+    expect(undecided).toEqual({ listed: [], refused: ['other'] });
+  });
 });

@@ -458,7 +458,7 @@ test('every member lists the devices that have returned, and those that are awai
 });
 
 /** Plays one story, with a restore or with a restart. Ann holds all keys, and is online until the loss. */
-function play(seed: number, isRestart: boolean) {
+function play(seed: number, isRestart: boolean, isWindowLate: boolean) {
   const random = Random.of(seed);
   const cluster = new LostCluster(1 + random.int(2));
   const devices = [
@@ -493,8 +493,15 @@ function play(seed: number, isRestart: boolean) {
   cluster.backUp();
   for (let i = 0; i < 16; i++) step(false);
   cluster.run();
+  const atLoss = devices.map(({ node }) => contentsOf(node));
   cluster.restore(isRestart);
   for (let i = 0; i < 6; i++) step(true);
+  if (isWindowLate) {
+    for (const left = [...devices]; left.length > 0; cluster.run(random.pick([0, 15_000])))
+      (left.splice(random.int(left.length), 1)[0] as Device).member = random.int(cluster.members.length);
+    cluster.run(15_000);
+    for (const device of devices) device.disconnect();
+  }
   cluster.openWindow();
   // A link breaks at some message of the return.
   const faults = Random.of(seed, 1);
@@ -509,23 +516,32 @@ function play(seed: number, isRestart: boolean) {
     cluster.run(random.pick([0, 4_000]));
   }
   cluster.world.tap = ({ bytes }) => bytes;
-  cluster.run(8_000);
+  cluster.run(isWindowLate ? 30_000 : 8_000);
   const nodes = [...cluster.members, ...devices.map(({ node }) => node)];
   return {
+    atLoss,
     contents: nodes.map((node) => contentsOf(node)),
     refused: devices.map(({ refused }) => [...new Set(refused)].sort()),
     sync: nodes.map(({ replica }) => replica.status(cluster.world.now()).sync),
   };
 }
 
-test('in random stories, a restore ends like a restart', () => {
+test.each([false, true])('in random stories, a restore ends like a restart (late window: %s)', (isLate) => {
   for (let seed = 1_000 * SEED; seed < 1_000 * SEED + runs(10); seed++) {
-    const [restored, restarted] = [play(seed, false), play(seed, true)];
+    const [restored, restarted] = [play(seed, false, isLate), play(seed, true, isLate)];
     // A device that had missed a delete returns first, and its write over the deleted value is refused.
     const isRevived = (key: string): boolean => key in restored.contents[0]! && !(key in restarted.contents[0]!);
-    for (const key of restored.refused.slice(1).flat().filter(isRevived)) {
+    const { atLoss, refused } = restored;
+    const missed = refused.flatMap((keys, i) => keys.filter((key) => key in atLoss[i]! && !(key in atLoss[0]!)));
+    for (const key of missed.filter(isRevived)) {
       excuse('F61');
       for (const contents of restored.contents) delete contents[key];
+    }
+    // Before the window, a device sends records, so the rules never see a forbidden write that it has overwritten.
+    const isSubset = refused.every((keys, i) => keys.every((key) => restarted.refused[i]!.includes(key)));
+    if (isLate && isSubset && refused.flat().length < restarted.refused.flat().length) {
+      excuse('F167');
+      restored.refused = restarted.refused;
     }
     expect(restored, `seed ${seed}`).toEqual(restarted);
   }

@@ -20,7 +20,7 @@
 import { Clock, clockOf } from '../../../../../crdts/causality/clock.ts';
 import type { Actor } from '../../../../../crdts/causality/dot.ts';
 import { nameAt, type Path } from '../../../../../crdts/encoding/path.ts';
-import { type Entry, except } from '../../../../../crdts/records/record.ts';
+import { type Entry, except, ofKind } from '../../../../../crdts/records/record.ts';
 import { withChainContext } from '../../../../../crdts/types/counter.ts';
 import type { Core } from '../../../sync/core.ts';
 import type { Link } from '../../../sync/link.ts';
@@ -50,6 +50,8 @@ export class Declines {
   readonly #heldKeys = new Set<string>();
   /** Like `#replaced`, for those batches. */
   readonly #replacedByHeld = new Clock();
+  /** Whether a batch was held back since the last round ended. The leaf's answer to that may be on its way. */
+  #isHoldNew = false;
 
   constructor(core: Core, link: Link) {
     this.#core = core;
@@ -109,28 +111,26 @@ export class Declines {
   /** Holds back the new events of the records, and those in `range`. Returns false if the batch must be postponed instead. */
   holdBack({ all, changed }: ValidationResult, range = NOTHING): boolean {
     const { clock } = this.#core.engine;
-    const { keeps, keepsReplaced, held } = this.#link;
+    const { keeps, held } = this.#link;
     // The events that the leaf has named are here. It is about to name others, or to say that it keeps nothing.
     if (clock.contains(held) && clock.contains(keeps ?? NOTHING)) return false;
     if (Math.max(this.#heldKeys.size, held.intervalCount) >= HELD_MAX) return false;
     const dots = clockOf(all.flatMap(({ record }) => record.entries.filter((entry) => this.#isNew(entry))));
     dots.addAll(range.minus(clock));
-    // The batch may have replaced saved values on the leaf. If its round completed those, a return could not bring them back.
-    if (keepsReplaced !== null) dots.addAll(keepsReplaced.minus(clock).minus(held));
-    for (const { path, before, after } of changed) {
-      this.#heldKeys.add(nameAt(path, 0));
-      this.#replacedByHeld.addAll(clockOf(except(before, after)));
-    }
-    this.holdEvents(dots);
+    for (const { path } of changed) this.#heldKeys.add(nameAt(path, 0));
+    const replaced = changed.flatMap(({ before, after }) => except(before, after));
+    this.#replacedByHeld.addAll(clockOf(replaced));
+    this.#isHoldNew ||= !held.contains(dots);
+    this.holdEvents(dots, clockOf(ofKind(replaced, 'live')));
     return true;
   }
 
   /** Sends `held`, which must precede the acknowledgement like `declined`. */
-  holdEvents(dots: Clock): void {
+  holdEvents(dots: Clock, replaced = NOTHING): void {
     const core = this.#core;
     core.count('rules: held back');
     this.#link.held.addAll(dots);
-    this.#link.send({ type: 'held', dots: encodeClock(dots) }, core.batch());
+    this.#link.send({ type: 'held', dots: encodeClock(dots), replaced: encodeClock(replaced) }, core.batch());
   }
 
   /**
@@ -161,13 +161,20 @@ export class Declines {
    * 2. So Bob's own event looks forwarded, and is declined.
    * 3. The round's `target` includes that actor. Completing the round would add the event to the clock without its
    *    effect, and it would never be sent again.
+   *
+   * It also fails once after a batch was held back. By the next round, the leaf has said which of its events must be held too.
    */
   settleRound(target: Clock): boolean {
     this.#hasReportedRemoval = false;
     const completed = target.minus(this.#link.held);
     const mistaken = [...this.#declinedActors].filter((actor) => completed.max(actor) > 0);
     for (const actor of mistaken) this.#declinedActors.delete(actor);
-    return mistaken.length === 0;
+    const isAnswered = !this.#isHoldNew;
+    this.#isHoldNew = false;
+    if (mistaken.length > 0 || !isAnswered) return false;
+    const hidden = this.#link.alsoHeld?.intersect(completed).minus(this.#core.engine.clock);
+    if (hidden?.isEmpty === false) this.holdEvents(hidden);
+    return true;
   }
 
   /** Returns the record with only the leaf's own events and their effect, or null if it has none. */
