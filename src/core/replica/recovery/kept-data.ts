@@ -15,7 +15,7 @@
  *     h s p → nothing      present while the leaf has the last copy of something, as far as members know
  */
 import { Clock, clockOf, dotsOf } from '../../../../crdts/causality/clock.ts';
-import type { Dot } from '../../../../crdts/causality/dot.ts';
+import { type Dot, NUMBERS_END } from '../../../../crdts/causality/dot.ts';
 import { SYSTEM } from '../../../../crdts/encoding/path.ts';
 import type { Key, OrderedStore } from '../../../../crdts/ordered/store.ts';
 import type { Held } from '../../protocol/messages.ts';
@@ -102,8 +102,8 @@ export class KeptData {
    * 2. Offline, she writes a forbidden title. The member holds that back, and never sees the saved write.
    * 3. If her round completed the saved event, no return could deliver it, and the refusal would bring back "a".
    *
-   * So if the member's values there differ from the confirmed ones, the leaf has its saved events held back too. It does the
-   * same with its pending events if the batch is one of them.
+   * So the leaf has the saved values at those paths held back too. If the member has a value there that the confirmed state lacks,
+   * any saved event may have removed it, and all are held. So are all pending events, present and future, if the batch is one.
    */
   held(link: Link, message: Held): void {
     const { engine, identity } = this.#core;
@@ -112,10 +112,11 @@ export class KeptData {
     const dots = decodeClock(message.dots);
     const paths = new Set(engine.walk(dots.clone(), Infinity).map(({ path }) => path));
     const earlier = clockOf([...paths].flatMap((path) => confirmed.replacedAt(path)));
-    const saved = new Clock();
-    search.lost.forEach((actor, from, to) => identity.isOwn(actor) && saved.add(actor, from, to));
-    const more = dots.overlaps(confirmed.pending) ? confirmed.pending : new Clock();
-    if (earlier.overlaps(saved) || !earlier.contains(decodeClock(message.replaced))) more.addAll(saved);
+    const saved = earlier.contains(decodeClock(message.replaced)) ? earlier.intersect(search.lost) : search.lost;
+    const more = new Clock();
+    saved.forEach((actor, from, to) => identity.isOwn(actor) && more.add(actor, from, to));
+    const { pending } = confirmed;
+    if (dots.overlaps(pending)) pending.forEach((actor, from) => more.add(actor, from, NUMBERS_END - 1));
     if ((link.alsoHeld ??= new Clock()).contains(more)) return;
     link.alsoHeld.addAll(more);
     this.#send(link);

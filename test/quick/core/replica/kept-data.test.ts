@@ -267,6 +267,32 @@ describe('a device has overwritten saved work offline', () => {
       expect(play(story, false).contents, JSON.stringify(story)).toEqual(play(story, true).contents);
   });
 
+  test('other keys sync while the user keeps typing into a held one', () => {
+    const { cluster, ann } = lose(({ data }) => void data.register('gone').set(1));
+    cluster.backUp();
+    ann.data.register('gone').delete();
+    cluster.member.data.register('@server/price').set(5);
+    cluster.run();
+    cluster.restore();
+    ann.member = 0;
+    for (let i = 0; i < 200; i++) {
+      ann.data.register('note').set(FORBIDDEN);
+      cluster.run(100);
+    }
+    expect([cluster.member.data.register('gone').get(), ann.refused]).toEqual([undefined, []]);
+  });
+
+  test('the overwritten work at other keys leaves no gaps on the member', () => {
+    const { cluster, ann } = lose(({ data }) => {
+      for (let i = 0; i < 200; i++) data.register(`key ${i >> 1}`).set(i);
+    });
+    cluster.restore();
+    ann.data.register('key 0').set(FORBIDDEN);
+    cluster.bringBack(ann);
+    cluster.run(LONG_MS);
+    expect(cluster.member.replica.engine.clock.intervalCount).toBeLessThan(10);
+  });
+
   test('a refusal of another key does not wait for the operator', () => {
     const { undecided } = play({ early: ['old'], saved: ['a'], unsent: ['c'] }, false);
     expect(undecided).toEqual({ listed: [], refused: ['other'] });

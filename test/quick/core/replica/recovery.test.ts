@@ -466,9 +466,13 @@ function play(seed: number, isRestart: boolean, isWindowLate: boolean) {
     cluster.device('bob'),
     cluster.device('cat', { prefixes: ['a'], isPlain: true }),
   ];
+  /** For each device, the keys at which it has replaced a forbidden value. */
+  const overwritten = devices.map((): string[] => []);
   const write = ({ data }: Pick<Device, 'data'>, mayBeForbidden: boolean): void => {
     const [prefix, value] = [data === devices[2]?.data ? 'a' : random.pick(['a', 'b']), random.int(1_000)];
-    const register = data.register(`${prefix}r${random.int(2)}`);
+    const key = `${prefix}r${random.int(2)}`;
+    const register = data.register(key);
+    const wasForbidden = register.get() === FORBIDDEN;
     random.pick([
       () => register.set(value),
       () => register.set(mayBeForbidden ? FORBIDDEN : value),
@@ -477,6 +481,8 @@ function play(seed: number, isRestart: boolean, isWindowLate: boolean) {
       () => data.set(`${prefix}s`).add(value % 3),
       () => data.set(`${prefix}s`).remove(value % 3),
     ])();
+    if (wasForbidden && register.get() !== FORBIDDEN)
+      overwritten[devices.findIndex((each) => each.data === data)]?.push(key);
   };
   const step = (isLost: boolean): void => {
     const device = random.pick(devices);
@@ -520,6 +526,7 @@ function play(seed: number, isRestart: boolean, isWindowLate: boolean) {
   const nodes = [...cluster.members, ...devices.map(({ node }) => node)];
   return {
     atLoss,
+    overwritten,
     contents: nodes.map((node) => contentsOf(node)),
     refused: devices.map(({ refused }) => [...new Set(refused)].sort()),
     sync: nodes.map(({ replica }) => replica.status(cluster.world.now()).sync),
@@ -529,20 +536,22 @@ function play(seed: number, isRestart: boolean, isWindowLate: boolean) {
 test.each([false, true])('in random stories, a restore ends like a restart (late window: %s)', (isLate) => {
   for (let seed = 1_000 * SEED; seed < 1_000 * SEED + runs(10); seed++) {
     const [restored, restarted] = [play(seed, false, isLate), play(seed, true, isLate)];
-    // A device that had missed a delete returns first, and its write over the deleted value is refused.
+    // A write over a deleted value is refused before that delete is back. In a window, its device must have missed the delete.
     const isRevived = (key: string): boolean => key in restored.contents[0]! && !(key in restarted.contents[0]!);
     const { atLoss, refused } = restored;
-    const missed = refused.flatMap((keys, i) => keys.filter((key) => key in atLoss[i]! && !(key in atLoss[0]!)));
+    const missed = refused.flatMap((keys, i) =>
+      keys.filter((key) => (isLate || key in atLoss[i]!) && !(key in atLoss[0]!)),
+    );
     for (const key of missed.filter(isRevived)) {
       excuse('F61');
       for (const contents of restored.contents) delete contents[key];
     }
     // Before the window, a device sends records, so the rules never see a forbidden write that it has overwritten.
-    const isSubset = refused.every((keys, i) => keys.every((key) => restarted.refused[i]!.includes(key)));
-    if (isLate && isSubset && refused.flat().length < restarted.refused.flat().length) {
-      excuse('F167');
-      restored.refused = restarted.refused;
-    }
+    for (const [i, keys] of isLate ? restored.overwritten.entries() : [])
+      for (const key of keys.filter((each) => !refused[i]!.includes(each) && restarted.refused[i]!.includes(each))) {
+        excuse('F167');
+        refused[i] = [...refused[i]!, key].sort();
+      }
     expect(restored, `seed ${seed}`).toEqual(restarted);
   }
 });

@@ -33,6 +33,7 @@ import { type Change, isCounter } from '../validation/rule.ts';
 const NOTHING = new Clock();
 /** The keys, and the intervals of dots, that one link may have held back. Further batches are postponed. */
 const HELD_MAX = 10_000;
+const HELD_PATHS_MAX = 100_000;
 
 /** Whether the change removes something without the event that did so. That event may be another leaf's. */
 const removesWithoutEvent = (change: Change): boolean => change.added.length === 0 || lacksCause(change);
@@ -48,10 +49,12 @@ export class Declines {
   #hasReportedRemoval = false;
   /** The keys of the batches that are held back. */
   readonly #heldKeys = new Set<string>();
-  /** Like `#replaced`, for those batches. */
+  /** Their paths. */
+  readonly #heldPaths = new Set<Path>();
+  /** How many of those there were when the last round ended. The leaf's answer about later ones may be on its way. */
+  #answeredCount = 0;
+  /** Like `#replaced`, for the batches that are held back. */
   readonly #replacedByHeld = new Clock();
-  /** Whether a batch was held back since the last round ended. The leaf's answer to that may be on its way. */
-  #isHoldNew = false;
 
   constructor(core: Core, link: Link) {
     this.#core = core;
@@ -115,12 +118,15 @@ export class Declines {
     // The events that the leaf has named are here. It is about to name others, or to say that it keeps nothing.
     if (clock.contains(held) && clock.contains(keeps ?? NOTHING)) return false;
     if (Math.max(this.#heldKeys.size, held.intervalCount) >= HELD_MAX) return false;
+    if (this.#heldPaths.size >= HELD_PATHS_MAX) return false;
     const dots = clockOf(all.flatMap(({ record }) => record.entries.filter((entry) => this.#isNew(entry))));
     dots.addAll(range.minus(clock));
-    for (const { path } of changed) this.#heldKeys.add(nameAt(path, 0));
+    for (const { path } of changed) {
+      this.#heldKeys.add(nameAt(path, 0));
+      this.#heldPaths.add(path);
+    }
     const replaced = changed.flatMap(({ before, after }) => except(before, after));
     this.#replacedByHeld.addAll(clockOf(replaced));
-    this.#isHoldNew ||= !held.contains(dots);
     this.holdEvents(dots, clockOf(ofKind(replaced, 'live')));
     return true;
   }
@@ -162,15 +168,15 @@ export class Declines {
    * 3. The round's `target` includes that actor. Completing the round would add the event to the clock without its
    *    effect, and it would never be sent again.
    *
-   * It also fails once after a batch was held back. By the next round, the leaf has said which of its events must be held too.
+   * It also fails once after a new path was held back. By the next round, the leaf has said which of its events must be held too.
    */
   settleRound(target: Clock): boolean {
     this.#hasReportedRemoval = false;
     const completed = target.minus(this.#link.held);
     const mistaken = [...this.#declinedActors].filter((actor) => completed.max(actor) > 0);
     for (const actor of mistaken) this.#declinedActors.delete(actor);
-    const isAnswered = !this.#isHoldNew;
-    this.#isHoldNew = false;
+    const isAnswered = this.#answeredCount === this.#heldPaths.size;
+    this.#answeredCount = this.#heldPaths.size;
     if (mistaken.length > 0 || !isAnswered) return false;
     const hidden = this.#link.alsoHeld?.intersect(completed).minus(this.#core.engine.clock);
     if (hidden?.isEmpty === false) this.holdEvents(hidden);
