@@ -267,6 +267,26 @@ describe('a device has overwritten saved work offline', () => {
       expect(play(story, false).contents, JSON.stringify(story)).toEqual(play(story, true).contents);
   });
 
+  test('[history-kept] a value that arrives under a held write is not taken for deleted', () => {
+    const cluster = new LostCluster();
+    const [ann, bob] = [cluster.device('ann'), cluster.device('bob')];
+    cluster.member.data.register('note').set('old');
+    cluster.backUp();
+    ann.data.register('note').set('saved');
+    // Bob has to send full rounds, because he may not forward this.
+    cluster.member.data.register('@server/price').set(4);
+    cluster.run();
+    cluster.restore();
+    bob.data.register('note').set(FORBIDDEN);
+    cluster.bringBack(bob);
+    cluster.run(LONG_MS);
+    cluster.bringBack(ann);
+    cluster.run(LONG_MS);
+    cluster.openWindow();
+    cluster.run(LONG_MS);
+    expect([cluster.member, ann, bob].map(({ data }) => data.register('note').get())).toEqual(Array(3).fill('saved'));
+  });
+
   test('other keys sync while the user keeps typing into a held one', () => {
     const { cluster, ann } = lose(({ data }) => void data.register('gone').set(1));
     cluster.backUp();

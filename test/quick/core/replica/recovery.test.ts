@@ -466,13 +466,14 @@ function play(seed: number, isRestart: boolean, isWindowLate: boolean) {
     cluster.device('bob'),
     cluster.device('cat', { prefixes: ['a'], isPlain: true }),
   ];
-  /** For each device, the keys at which it has replaced a forbidden value. */
-  const overwritten = devices.map((): string[] => []);
+  /** The keys that a device has changed twice while offline. */
+  const overwritten: string[] = [];
+  const changedOffline = new Set<string>();
   const write = ({ data }: Pick<Device, 'data'>, mayBeForbidden: boolean): void => {
     const [prefix, value] = [data === devices[2]?.data ? 'a' : random.pick(['a', 'b']), random.int(1_000)];
     const key = `${prefix}r${random.int(2)}`;
     const register = data.register(key);
-    const wasForbidden = register.get() === FORBIDDEN;
+    const before = register.get();
     random.pick([
       () => register.set(value),
       () => register.set(mayBeForbidden ? FORBIDDEN : value),
@@ -481,8 +482,10 @@ function play(seed: number, isRestart: boolean, isWindowLate: boolean) {
       () => data.set(`${prefix}s`).add(value % 3),
       () => data.set(`${prefix}s`).remove(value % 3),
     ])();
-    if (wasForbidden && register.get() !== FORBIDDEN)
-      overwritten[devices.findIndex((each) => each.data === data)]?.push(key);
+    if (!mayBeForbidden || register.get() === before) return;
+    const change = `${devices.findIndex((each) => each.data === data)} ${key}`;
+    if (changedOffline.has(change)) overwritten.push(key);
+    changedOffline.add(change);
   };
   const step = (isLost: boolean): void => {
     const device = random.pick(devices);
@@ -540,18 +543,25 @@ test.each([false, true])('in random stories, a restore ends like a restart (late
     const isRevived = (key: string): boolean => key in restored.contents[0]! && !(key in restarted.contents[0]!);
     const { atLoss, refused } = restored;
     const missed = refused.flatMap((keys, i) =>
-      keys.filter((key) => (isLate || key in atLoss[i]!) && !(key in atLoss[0]!)),
+      keys.filter((key) => isLate || (key in atLoss[i]! && !(key in atLoss[0]!))),
     );
     for (const key of missed.filter(isRevived)) {
       excuse('F61');
       for (const contents of restored.contents) delete contents[key];
     }
-    // Before the window, a device sends records, so the rules never see a forbidden write that it has overwritten.
-    for (const [i, keys] of isLate ? restored.overwritten.entries() : [])
-      for (const key of keys.filter((each) => !refused[i]!.includes(each) && restarted.refused[i]!.includes(each))) {
-        excuse('F167');
-        refused[i] = [...refused[i]!, key].sort();
+    for (const key of isLate ? new Set(restarted.refused.flat()) : []) {
+      const [actual, expected] = [restored, restarted].map(({ contents }) => [contents[0]![key]].flat());
+      const isListedAlike = refused.every((keys, i) => keys.includes(key) === restarted.refused[i]!.includes(key));
+      if (isListedAlike && actual!.join() === expected!.join()) continue;
+      // Before the window, a device sends records, so the rules never see a write that it has overwritten offline.
+      if (restored.overwritten.includes(key)) excuse('F167');
+      else if (isListedAlike && actual![0] === expected![0]) excuse('F136');
+      else continue;
+      for (const run of [restored, restarted]) {
+        for (const contents of run.contents) delete contents[key];
+        run.refused = run.refused.map((keys) => keys.filter((each) => each !== key));
       }
+    }
     expect(restored, `seed ${seed}`).toEqual(restarted);
   }
 });

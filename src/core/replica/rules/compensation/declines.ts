@@ -53,8 +53,6 @@ export class Declines {
   readonly #heldPaths = new Set<Path>();
   /** How many of those there were when the last round ended. The leaf's answer about later ones may be on its way. */
   #answeredCount = 0;
-  /** Like `#replaced`, for the batches that are held back. */
-  readonly #replacedByHeld = new Clock();
 
   constructor(core: Core, link: Link) {
     this.#core = core;
@@ -126,7 +124,6 @@ export class Declines {
       this.#heldPaths.add(path);
     }
     const replaced = changed.flatMap(({ before, after }) => except(before, after));
-    this.#replacedByHeld.addAll(clockOf(replaced));
     this.holdEvents(dots, clockOf(ofKind(replaced, 'live')));
     return true;
   }
@@ -146,9 +143,13 @@ export class Declines {
    * 1. The member has the title "a". Bob's leaf forwards Ann's lost overwrite "b", which is declined.
    * 2. Bob's full round does not list "a", because "b" has replaced it on his leaf.
    * 3. If Bob may delete titles, the rules would allow that removal. Ann's overwrite would have become a delete.
+   *
+   * The same goes for each value at the path of a held batch, also one that has arrived since.
    */
   spareReplaced(dead: Clock): void {
-    if (this.isHolding) dead.removeAll(this.#replacedByHeld);
+    if (this.isHolding && this.#heldPaths.size > 0)
+      for (const { path, actor, n } of this.#core.engine.walk(dead.clone(), Infinity))
+        if (this.#heldPaths.has(path)) dead.remove(actor, n);
     if (!this.#link.awaitsAuthors || !dead.overlaps(this.#replaced)) return;
     dead.removeAll(this.#replaced);
     this.#reportRemovalOnce();
