@@ -110,8 +110,10 @@ export class KeptData {
     const [search, confirmed] = [this.#searches.get(link), this.#core.confirmed()];
     if (search === undefined || confirmed === undefined) return;
     const dots = decodeClock(message.dots);
-    const paths = new Set(engine.walk(dots.clone(), Infinity).map(({ path }) => path));
-    const earlier = clockOf([...paths].flatMap((path) => confirmed.replacedAt(path)));
+    const paths = engine.walk(dots.clone(), Infinity).map(({ path }) => path);
+    // The path of an event that was overwritten meanwhile is unknown.
+    const isUnknown = dots.overlaps(confirmed.pending) && paths.length < dots.dotCount;
+    const earlier = isUnknown ? confirmed.replacedDots : clockOf(paths.flatMap((path) => confirmed.replacedAt(path)));
     const saved = earlier.contains(decodeClock(message.replaced)) ? earlier.intersect(search.lost) : search.lost;
     const more = new Clock();
     saved.forEach((actor, from, to) => identity.isOwn(actor) && more.add(actor, from, to));

@@ -1,6 +1,7 @@
 /** ⚑ history-kept: a cluster that has lost history makes no device erase its copy, until the operator opens a window or declines it. */
 import { describe, expect, test } from 'vitest';
 import { MemoryStore } from '../../../../crdts/ordered/memory.ts';
+import { decodeFrame } from '../../../../src/core/protocol/codec.ts';
 import { lastCopyCountIn } from '../../../../src/core/replica/recovery/kept-data.ts';
 import { contentsOf, type Device, FORBIDDEN, LostCluster } from '../../../support/replicas/lost-cluster.ts';
 import type { WireNode } from '../../../support/replicas/wire.ts';
@@ -285,6 +286,27 @@ describe('a device has overwritten saved work offline', () => {
     cluster.openWindow();
     cluster.run(LONG_MS);
     expect([cluster.member, ann, bob].map(({ data }) => data.register('note').get())).toEqual(Array(3).fill('saved'));
+  });
+
+  test('[history-kept] the saved value survives although the user types on while the hold is on its way', () => {
+    const cluster = new LostCluster();
+    const ann = cluster.device('ann');
+    cluster.backUp();
+    ann.data.register('note').set('saved');
+    cluster.run();
+    cluster.restore();
+    const type = (): void => void ann.data.register('note').set(FORBIDDEN);
+    type();
+    let left = 2;
+    cluster.world.tap = ({ bytes }) => {
+      if (decodeFrame(bytes).message?.type === 'held' && left-- > 0) type();
+      return bytes;
+    };
+    cluster.bringBack(ann);
+    cluster.run(LONG_MS);
+    cluster.openWindow();
+    cluster.run(LONG_MS);
+    expect([left < 0, contentsOf(cluster.member)]).toEqual([true, { note: 'saved' }]);
   });
 
   test('other keys sync while the user keeps typing into a held one', () => {

@@ -558,6 +558,8 @@ test.each([false, true])('in random stories, a restore ends like a restart (late
       else if (isListedAlike && actual![0] === expected![0]) excuse('F136');
       else continue;
       for (const run of [restored, restarted]) {
+        const holders = key.startsWith('a') ? run.contents : run.contents.slice(0, -1);
+        for (const contents of holders) expect(contents[key], `seed ${seed}`).toEqual(holders[0]![key]);
         for (const contents of run.contents) delete contents[key];
         run.refused = run.refused.map((keys) => keys.filter((each) => each !== key));
       }

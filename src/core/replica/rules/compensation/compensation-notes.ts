@@ -69,7 +69,7 @@ export const isSameDot = (a: Dot, b: Dot | null): boolean => a.actor === b?.acto
 
 const nameOf = (actor: Actor, n: number): string => `${formatActor(actor)}.${n}.`;
 
-const hashOf = (path: Path): number => crc32(fromByteString(path));
+export const hashOf = (path: Path): number => crc32(fromByteString(path));
 
 /** Returns the note about the dot, if that is a compensating value. Throws `RecordDamaged`. */
 export const compensatingValueAt = (engine: Engine, dot: Dot): CompensatingValue | undefined =>

@@ -26,12 +26,13 @@ import type { Core } from '../../../sync/core.ts';
 import type { Link } from '../../../sync/link.ts';
 import { omitted } from '../../../sync/flow/outbox.ts';
 import { encodeClock } from '../../../sync/clocks/wire-clock.ts';
+import { hashOf } from './compensation-notes.ts';
 import { lacksCause } from '../validation/forwarded.ts';
 import type { Arrival, ValidationResult } from '../validation/result.ts';
 import { type Change, isCounter } from '../validation/rule.ts';
 
 const NOTHING = new Clock();
-/** The keys, and the intervals of dots, that one link may have held back. Further batches are postponed. */
+/** The keys and intervals of dots, and the paths, that one link may have held back. Further batches are postponed. */
 const HELD_MAX = 10_000;
 const HELD_PATHS_MAX = 100_000;
 
@@ -49,8 +50,8 @@ export class Declines {
   #hasReportedRemoval = false;
   /** The keys of the batches that are held back. */
   readonly #heldKeys = new Set<string>();
-  /** Their paths. */
-  readonly #heldPaths = new Set<Path>();
+  /** The hashes of their paths. */
+  readonly #heldPaths = new Set<number>();
   /** How many of those there were when the last round ended. The leaf's answer about later ones may be on its way. */
   #answeredCount = 0;
 
@@ -121,7 +122,7 @@ export class Declines {
     dots.addAll(range.minus(clock));
     for (const { path } of changed) {
       this.#heldKeys.add(nameAt(path, 0));
-      this.#heldPaths.add(path);
+      this.#heldPaths.add(hashOf(path));
     }
     const replaced = changed.flatMap(({ before, after }) => except(before, after));
     this.holdEvents(dots, clockOf(ofKind(replaced, 'live')));
@@ -149,7 +150,7 @@ export class Declines {
   spareReplaced(dead: Clock): void {
     if (this.isHolding && this.#heldPaths.size > 0)
       for (const { path, actor, n } of this.#core.engine.walk(dead.clone(), Infinity))
-        if (this.#heldPaths.has(path)) dead.remove(actor, n);
+        if (this.#heldPaths.has(hashOf(path))) dead.remove(actor, n);
     if (!this.#link.awaitsAuthors || !dead.overlaps(this.#replaced)) return;
     dead.removeAll(this.#replaced);
     this.#reportRemovalOnce();
