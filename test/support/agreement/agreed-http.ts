@@ -19,16 +19,18 @@ export async function soleVoter(options: OpenOptions = {}): Promise<Store> {
 /** Replaces some methods of the gateway, for HTTP requests only. */
 export async function intercept(store: Store, replace: (real: Gateway) => Partial<Gateway>): Promise<void> {
   const node = runningNodeOf(store)!;
-  const real = await node.gateway!();
-  const gateway: Gateway = {
+  const around = (real: Gateway): Gateway => ({
     since: (...values) => real.since(...values),
     submit: (...values) => real.submit(...values),
     wait: (...values) => real.wait(...values),
     view: (...values) => real.view(...values),
     watch: (...values) => real.watch(...values),
     ...replace(real),
-  };
-  setRunningNode(store, { ...node, gateway: async () => gateway });
+  });
+  const gateway = around(await node.gateway!());
+  // A user's requests go through this one.
+  const gatewayIn: typeof node.gatewayIn = (...values) => around(node.gatewayIn!(...values));
+  setRunningNode(store, { ...node, gateway: async () => gateway, gatewayIn });
 }
 
 /** Counts the waits that HTTP requests have begun. */

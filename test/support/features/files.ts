@@ -19,7 +19,9 @@ export const digestOfBlob = async (blob: Blob | undefined): Promise<string | und
 /** The live records of file contents in a store: headers, hash lists and chunks. */
 export function fileRecordsIn(store: Store | Space): string[] {
   // Importing `hostOf` would take every user of this file off the bundle (suites.ts).
-  const { spaceHost: host } = store as unknown as { spaceHost: WritingHost };
+  const fields = store as unknown as { spaceHost?: WritingHost; host: WritingHost };
+  // The second name is that of 0.6.0.
+  const host = fields.spaceHost ?? fields.host;
   const rows = ['f', 'F'].flatMap((kind) => [...host.scan(SYSTEM + kind, `${SYSTEM}${kind}\xff`)]);
   return rows.filter(([, entries]) => entries.some(({ kind }) => kind === 'live')).map(([path]) => path);
 }

@@ -20,8 +20,8 @@ const env = { HEARSAY_KEY: key.text() };
 const tokenOf = (user: string): string => issueToken(key, { user, quotaBytes: 1_000_000_000 });
 const outcomeOf = (work: PromiseLike<unknown>): PromiseLike<unknown> => work.then(() => 'ok', codeOf);
 const idsOn = (space: Space, prefix: string): string[] => Array.from(space.keys(prefix), (name) => name.split('/')[1]!);
-const untilWaiting = (space: Space): Promise<void> =>
-  eventually(() => expect(space.status().space?.refusal?.code).toBe('HistoryLost'));
+const untilWaiting = (space: Space, code = 'HistoryLost'): Promise<void> =>
+  eventually(() => expect(space.status().space?.refusal?.code).toBe(code));
 
 let app: string;
 
@@ -113,15 +113,17 @@ async function restoredApp(...options: string[]) {
 }
 
 test.each([
-  { users: ['ann', 'bob', 'cem'], waiting: 'bob' },
-  { users: ['cem', 'bob', 'ann'], waiting: 'cem' },
-])('a new team, a removal and an invitation return with the devices of $users', async ({ users, waiting }) => {
+  { users: ['ann', 'bob', 'cem'], refusals: { bob: 'HistoryLost' } },
+  // Cem's device knows that Bob's right was changed, which suspends it.
+  { users: ['cem', 'bob', 'ann'], refusals: { cem: 'HistoryLost', bob: 'AuthorizeFailed' } },
+])('a new team, a removal and an invitation return with the devices of $users', async ({ users, refusals }) => {
   const { operator, deviceOf, idsIn, rolesIn, returnRoles, read, kitchen, garden } = await restoredApp();
   for (const user of users) {
     const device = await deviceOf(user);
     const space = await device.space(`team:${kitchen}`);
     await returnRoles(user, device);
-    if (user === waiting) await untilWaiting(space);
+    const refusal = refusals[user as keyof typeof refusals];
+    if (refusal !== undefined) await untilWaiting(space, refusal);
     else await space.synced();
     expect(idsOn(space, 'tasks/')).toContain(user);
   }

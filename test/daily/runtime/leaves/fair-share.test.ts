@@ -29,8 +29,8 @@ interface Client {
 
 let nodeCount = 0;
 
-/** Resolves when the member has sent its first message, or has closed the connection. */
-function dial(member: Store, user: string, query = '', first?: Uint8Array): Promise<Client> {
+/** Resolves when the member has sent its first message after `skipCount`, or has closed the connection. */
+function dial(member: Store, user: string, query = '', first?: Uint8Array, skipCount = 0): Promise<Client> {
   const node = Buffer.alloc(16);
   node.writeUInt32BE(++nodeCount);
   const self = () => ({ node, cluster: new Uint8Array(0) });
@@ -40,6 +40,7 @@ function dial(member: Store, user: string, query = '', first?: Uint8Array): Prom
       const client: Client = { connection, messageCount: 0 };
       later(() => connection.close('Closing', 'The test is over.'));
       connection.onMessage = () => {
+        if (skipCount-- > 0) return;
         client.messageCount++;
         resolve(client);
       };
@@ -150,7 +151,8 @@ test('users share the room for leaves that are relayed to a holder', async () =>
   const [holder, relay] = members as [Store, Store];
   const names = Array.from({ length: 50 }, (_, i) => `team:${i}`);
   const name = names.find((one) => holdersOf(members, one).holders[0] === holder) as string;
-  await expectFairShare(4, (user) => dial(relay, user, SPACE_QUERY, requestFor(name)));
+  // The relay sends the leaf's rights before it asks the holder.
+  await expectFairShare(4, (user) => dial(relay, user, SPACE_QUERY, requestFor(name), 1));
 });
 
 test('users share the room for spaces that leaves keep open', async () => {
