@@ -88,17 +88,14 @@ export function rowRegisterOf(name: string, value: Value, isDefault = false): Ro
 
 /**
  * Returns the edits of a new row: its id, then `fields` in order. The leading registers are grouped as `RowEdits`,
- * up to the first that repeats a field. Throws like `editOf`.
+ * so no field may be set twice. Throws like `editOf`.
  */
 export function editsOfInsert(map: Path, id: string, fields: readonly FieldEdit[]): Edit[] {
   const registers = [rowRegisterOf(ID, id)];
   const others: Edit[] = [];
-  const grouped = new Set([ID]);
   for (const edit of fields) {
-    if (edit.op === 'set' && others.length === 0 && !grouped.has(edit.field)) {
-      grouped.add(edit.field);
-      registers.push(rowRegisterOf(edit.field, edit.value, edit.isDefault));
-    } else if (isRecordEdit(edit)) others.push(editOf(map, edit));
+    if (edit.op === 'set' && others.length === 0) registers.push(rowRegisterOf(edit.field, edit.value, edit.isDefault));
+    else if (isRecordEdit(edit)) others.push(editOf(map, edit));
   }
   return [...editsOfRegisters(map, registers), ...others];
 }

@@ -156,7 +156,12 @@ export function editsOf(places: ApiPlaces, host: Host<Writes>, request: RowWrite
     if (hidden !== undefined) return [new Refusal(map + EDITED_SUFFIX, isStock(`${collection}/${id}`, hidden.field))];
     return editsOfUpdate(map, edits, request.edits.filter(isStockEdit));
   }
-  const inserted = [...editsOfInsert(map, id, ofRecords), ...moves];
+  // Unlike a collection, a request may set one field twice.
+  const setFields = ofRecords.filter(({ op }) => op === 'set').map(({ field }) => field);
+  const inserted =
+    new Set(setFields).size === setFields.length
+      ? [...editsOfInsert(map, id, ofRecords), ...moves]
+      : [...editsOfInsert(map, id, []), ...ofRecords.map((edit) => editOf(map, edit)), ...moves];
   const hasId = existsIn(host, map);
   // Most ids are new, and one scan tells that.
   const [firstRecord] = host.scan(map, endOfPrefix(map));
