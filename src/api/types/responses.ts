@@ -266,7 +266,10 @@ export interface ConnectedLeaf extends DeviceNamed {
 export interface LeafPage extends Page<ConnectedLeaf> {
   /** Absent if the node demands none. */
   readonly minAppVersion?: number;
-  /** The leaves that were turned away, latest attempt first. Search and paging do not apply. Absent if there are none and no `minAppVersion`. */
+  /**
+   * The leaves that the node has rejected as outdated, most recent first. Search and paging do not affect this list. It is
+   * omitted if it is empty and `minAppVersion` is not set.
+   */
   readonly outdated?: readonly (OutdatedLeaf & { readonly tokenName: string | null })[];
   /** The number of leaves that match the search, on all pages. */
   readonly total: number;

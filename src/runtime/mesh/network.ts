@@ -21,8 +21,8 @@ export interface PeersStatus extends MeshStatus {
    */
   readonly machineAddresses?: readonly string[];
   /**
-   * The peers that this node has turned away in the last five minutes, because their release of hearsay is too old. Absent if
-   * there are none. `node` and `name` are null if the peer was turned away before it stated them.
+   * The peers that this node has rejected in the last five minutes because their hearsay version is too old. The list is
+   * omitted if it is empty. `node` and `name` are null if the peer had not sent them yet.
    */
   readonly outdated?: readonly { readonly node: string | null; readonly name: string | null; readonly role: Role }[];
 }

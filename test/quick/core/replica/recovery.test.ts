@@ -554,7 +554,8 @@ test.each([false, true])('in random stories, a restore ends like a restart (late
       const isListedAlike = refused.every((keys, i) => keys.includes(key) === restarted.refused[i]!.includes(key));
       if (isListedAlike && actual!.join() === expected!.join()) continue;
       // Before the window, a device sends records, so the rules never see a write that it has overwritten offline.
-      if (restored.overwritten.includes(key)) excuse('F167');
+      const isSavedLost = key in atLoss[0]! && actual![0] === undefined && expected![0] !== undefined;
+      if (restored.overwritten.includes(key) && !isSavedLost) excuse('F167');
       else if (isListedAlike && actual![0] === expected![0]) excuse('F136');
       else continue;
       for (const run of [restored, restarted]) {

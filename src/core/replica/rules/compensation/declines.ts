@@ -180,8 +180,8 @@ export class Declines {
     const isAnswered = this.#answeredCount === this.#heldPaths.size;
     this.#answeredCount = this.#heldPaths.size;
     if (mistaken.length > 0 || !isAnswered) return false;
-    const hidden = this.#link.alsoHeld?.intersect(completed).minus(this.#core.engine.clock);
-    if (hidden?.isEmpty === false) this.holdEvents(hidden);
+    const undelivered = this.#link.alsoHeld?.intersect(completed).minus(this.#core.engine.clock);
+    if (undelivered?.isEmpty === false) this.holdEvents(undelivered);
     return true;
   }
 
