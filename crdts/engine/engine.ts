@@ -32,7 +32,7 @@ import { EarlierClocks } from './earlier-clocks.ts';
 import { HashedClock } from '../causality/hashed-clock.ts';
 import { KEYS_END, kindPrefix, PATHS_END } from './key-layout.ts';
 import { isCounterPath, LargeCounters, SplitRecord } from './large-counters.ts';
-import type { Path } from '../encoding/path.ts';
+import { type Path, keyPrefixOf, TYPE_BYTES } from '../encoding/path.ts';
 import {
   EMPTY_RECORD,
   type Entry,
@@ -69,6 +69,7 @@ import { defaultTime, type Timestamp } from '../causality/timestamp.ts';
 import { counterValue } from '../types/counter.ts';
 import { type UnsplitCounters, UnsplitRecord } from './unsplit-counters.ts';
 import type { WideContext } from './wide-context.ts';
+import { MarkIndex } from '../deletes/mark-index.ts';
 
 export { isCorruptionError } from '../errors/corruption.ts';
 export { PATHS_END } from './key-layout.ts';
@@ -79,6 +80,8 @@ export { decodeStoredRecord } from './record-decoder.ts';
 export interface EngineObserver {
   /** The record at `path` changed from `before` to `after`. For a large counter, both lack the dots that stayed. */
   changed?(path: Path, before: StoredRecord, after: StoredRecord): void;
+  /** Any record of the key with this prefix may read differently, because of a delete, a restore or a move (crdts/deletes/cover.ts). */
+  coverChanged?(key: Path): void;
   /** The clock gained the dots `from`–`to` of `actor`. It contained none of them before. */
   learned?(actor: Actor, from: number, to: number): void;
   /** Called instead of `learned` with all dots gained when a round completes, which may be a million intervals. */
@@ -136,6 +139,8 @@ export class Engine extends Records {
   readonly #storedRecords: StoredMap<StoredRecord | null>;
   readonly #recordsPrefix: string;
   readonly #earlier: EarlierClocks;
+  /** The keys that have the marks of deletes. */
+  readonly marks: MarkIndex;
   #fallCount = 0;
   /** Undefined until it is first needed. */
   #mayHaveDeadlines: boolean | undefined;
@@ -154,6 +159,7 @@ export class Engine extends Records {
     super(records, dots, new StoredMap(store, kindPrefix('g'), NOTHING), new HashedClock(), new HashedClock());
     this.store = store;
     this.counters = counters;
+    this.marks = new MarkIndex(store, (path) => this.read(path).entries);
     this.#observer = observer;
     this.#decoder = decoder;
     this.#unsplit = decoder.unsplit;
@@ -704,7 +710,15 @@ export class Engine extends Records {
       after = { entries: after.entries, causalContext: this.#contexts.share(after.causalContext) };
     const isTracked = after.causalContext !== null && before !== EMPTY_RECORD && this.#observer.isJoining?.() === true;
     if (isTracked && without(before.entries, after.entries).length > 0) this.#notePrunable(path);
+    const isCoverChanging = before.entries !== after.entries && this.marks.decides(path);
+    if (isCoverChanging) {
+      this.changing?.(keyPrefixOf(path), true);
+      this.lists.forget(keyPrefixOf(path));
+    }
     super.write(path, before, after);
+    if (path.endsWith(TYPE_BYTES.register) && before.entries !== after.entries)
+      this.marks.changed(path, before.entries, after.entries);
+    if (isCoverChanging) this.#observer.coverChanged?.(keyPrefixOf(path));
     if (after.causalContext instanceof Clock) this.#contexts.uncover(after.causalContext);
     const isLarge = before.head !== undefined || before instanceof UnsplitRecord;
     if (!isLarge || before.entries === after.entries) return this.#observer.changed?.(path, before, after);

@@ -16,6 +16,7 @@ import { isLedgerPath } from '../stocks/stock-path.ts';
 import { resetCounter } from '../types/counter.ts';
 import { removeRecord } from '../types/register.ts';
 import { isOn, turnOffPermanently } from '../types/toggle.ts';
+import { isMarkPath } from '../deletes/mark-path.ts';
 
 export interface Host<W> {
   /** Returns the dots of the record at `path`. */
@@ -113,12 +114,13 @@ export const readRecord = <Result>(
 
 /**
  * Returns true if the record is present by the rule of its type. A stock's ledger never is, so no listing shows it and
- * no delete removes it (stock-ledger.ts). A key's deadline is present only for deletes, which pass 0 as the time (deadline.ts).
+ * no delete removes it (stock-ledger.ts). Neither is the mark of a delete. A key's deadline is present only for deletes, which pass 0 as the time (deadline.ts).
  * Throws `RecordDamaged` if the path has no valid type.
  */
 export function isPresent(path: Path, entries: readonly Entry[], nowMs: number): boolean {
   const type = readStored(path, () => typeOf(path));
   if (type === 'counter' && isLedgerPath(path)) return false;
+  if (type === 'register' && isMarkPath(path)) return false;
   if (type === 'flag' && nowMs !== 0 && isDeadlinePath(path)) return false;
   return type === 'register' || type === 'counter' ? hasLiveEntry(entries, nowMs) : isOn(entries, nowMs);
 }
@@ -134,8 +136,8 @@ const PASSED_MAX = 7;
  * `pathOf` converts `after` to a prefix. Small groups are read in one scan. Only a few records of a large group are
  * read.
  */
-export function* groupsIn<W, T>(
-  host: Host<W>,
+export function* groupsIn<T>(
+  host: Pick<Host<unknown>, 'scan' | 'nowMs'>,
   prefix: Path,
   endOf: (path: Path) => number,
   { after, limit = Infinity, reverse }: ScanOptions<T> = {},

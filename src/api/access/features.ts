@@ -39,12 +39,10 @@ export interface FileAccess {
   readonly isHashNative?: true;
 }
 
-/** Purges the trash of one space on a member. */
+/** The trash of one space on a member. */
 export interface TrashAccess {
   /** Tells it of a collection that the member's program uses, which the schema may lack. */
   use(collection: KnownCollection): void;
-  /** The program uses this collection, and has no trash for it. */
-  useWithoutTrash(name: string): void;
 }
 
 /** Keeps the indexes of the collections that a member's rules name. The store calls it as it does any `Feature`. */

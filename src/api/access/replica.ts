@@ -1,13 +1,13 @@
 /**
  * What src/app may ask about the replica of a space, or about its mirror in a follower tab (contract.ts). Unlike the reads
  * of a handle, these show no edit of a running batch and no unanswered write, and they include what a deadline or a
- * large delete hides. They throw if the storage has failed or is closed.
+ * delete hides. They throw if the storage has failed or is closed.
  */
 import type { DotQueue, Dots } from '../../../crdts/causality/clock.ts';
 import type { Actor, Dot } from '../../../crdts/causality/dot.ts';
 import type { Path } from '../../../crdts/encoding/path.ts';
 import type { Key, OrderedStore } from '../../../crdts/ordered/store.ts';
-import type { StoredRecord } from '../../../crdts/records/record.ts';
+import { type StoredRecord, type Entry } from '../../../crdts/records/record.ts';
 import type { RowRecords } from '../../../crdts/rows/row-access.ts';
 import type { WordBudget } from '../../core/schema/index-keys.ts';
 import type { UnclaimedEdit } from '../../../crdts/rows/leftovers.ts';
@@ -54,6 +54,12 @@ export interface ReplicaReader extends Knowledge {
   paths(start: Path, end: Path): Iterable<Path>;
   /** Returns all records of an outermost map, or undefined if the caller must use `read`. */
   rowAt(map: Path): RowRecords | undefined;
+  /** Returns what the marks of deletes leave of a record that `read` or `records` has given. */
+  uncovered(path: Path, record: Pick<StoredRecord, 'entries' | 'summary'>): readonly Entry[];
+  /** Yields the prefixes of the keys with marks that start with `prefix`. */
+  markedKeys(prefix: Path): Iterable<Path>;
+  /** Yields the prefixes of the keys that a delete has marked besides its root. */
+  markedBy(id: string): Iterable<Path>;
   /** False only if no key has a deadline. */
   readonly mayHaveDeadlines: boolean;
   /** Returns up to `limit` paths of records that expired after `afterMs` and no later than `nowMs`. */

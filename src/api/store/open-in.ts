@@ -70,6 +70,8 @@ import { Inspector } from './space/inspector.ts';
 import type { LocalSpace } from './space/local-space.ts';
 import type { Store, StoreFeatures } from './store.ts';
 
+const NO_COLLECTIONS: ReturnType<TrashParts['known']> = [];
+
 /** What the option `dir` leads to. */
 export interface Directories {
   open(dir: string, config: Config): Promise<Storage>;
@@ -88,7 +90,7 @@ export interface Environment {
   readonly preloadSpaces: typeof preloadSpaces;
   readonly loadAgreement: () => Promise<typeof runAgreement>;
   readonly loadLeaf: () => Promise<typeof Leaf>;
-  readonly loadPurge: TrashParts['loadPurge'];
+  readonly loadOldTrash: TrashParts['loadOldTrash'];
   readonly roleWith: typeof roleInNodeWith;
   /** Absent in a simulation, which has no real disk or port to warn of. */
   readonly loadWarnings?: () => Promise<typeof NodeWarnings>;
@@ -109,7 +111,7 @@ export const NODE: Environment = {
   preloadSpaces,
   loadAgreement: async () => (await import('./features/running-agreement.ts')).runAgreement,
   loadLeaf: () => import('./leaf-features.ts'),
-  loadPurge: async () => (await import('./features/trash-purge.ts')).Purge,
+  loadOldTrash: async () => (await import('./features/old-trash.ts')).convertOldTrash,
   roleWith: roleInNodeWith,
   loadWarnings: async () => (await import('./node-warnings.ts')).NodeWarnings,
 };
@@ -180,7 +182,10 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
         space: defaultSpace,
         home,
         port: () => served?.facts?.(),
-        purgesWaitingSinceMs: () => (isHolderMissed(defaultSpace) ? [...trash.waiting.values()] : []),
+        purgesWaitingSinceMs: () =>
+          isHolderMissed(defaultSpace)
+            ? [...trash.spaces].flatMap(({ replica }) => replica.purger?.waitingSinceMs ?? [])
+            : [],
         status: () => ({
           ...exchange?.status,
           ...(member && { agreement: member.agreement.operator.status() }),
@@ -213,9 +218,9 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
 
   let schema: KnownSchema | undefined;
   const trash: TrashParts = {
-    loadPurge: environment.loadPurge,
-    known: () => schema?.collections() ?? [],
-    waiting: new Map(),
+    loadOldTrash: environment.loadOldTrash,
+    known: () => schema?.lastReadable() ?? NO_COLLECTIONS,
+    spaces: new Set(),
   };
 
   const equip: StoreParts['equip'] = (space, signIn) => {

@@ -14,11 +14,13 @@ import { HearsayError } from '../../../crdts/errors/error.ts';
 import { isHidden } from '../../../crdts/records/hidden.ts';
 import type { Lists } from '../../../crdts/lists/list-counts.ts';
 import { MemoryStore } from '../../../crdts/ordered/memory.ts';
-import { endOfPrefix, keyPrefixOf, type Path } from '../../../crdts/encoding/path.ts';
+import { endOfPrefix, keyPrefixOf, type Path, TYPE_BYTES } from '../../../crdts/encoding/path.ts';
 import { type Entry, NO_BYTES } from '../../../crdts/records/record.ts';
 import { rowEditsAt } from '../../../crdts/rows/row-edits.ts';
 import { defaultTime, restoredTime, LATEST } from '../../../crdts/causality/timestamp.ts';
 import { BATCH_BYTES_MAX, BATCH_OPERATIONS_MAX } from '../../runtime/node/limits.ts';
+import { isMarkPath, MARK_SUFFIX, mayBeMarked } from '../../../crdts/deletes/mark-path.ts';
+import { type Cover, coverOf, storedOf } from '../../../crdts/deletes/cover.ts';
 
 /** The data underneath the overlay. */
 export interface DraftBase {
@@ -48,6 +50,8 @@ export class Draft {
   /** The index of the last edit or `RowEdits` of each key, by the start of its paths. */
   readonly #lastEdits = new Map<Path, number>();
   readonly #records = new Map<Path, readonly Entry[]>();
+  /** Those of the keys that the batch has touched, by their prefix. */
+  readonly #covers = new Map<Path, Cover | undefined>();
   /** The paths of `#records`, in order. */
   readonly #paths = new MemoryStore();
   #byteCount = 0;
@@ -75,6 +79,7 @@ export class Draft {
   /** True if the batch changes a record whose path starts with `prefix`, which must be within one key. */
   changes(prefix: Path): boolean {
     if (this.#isUntried(keyPrefixOf(prefix))) this.#tryAll();
+    if (this.#records.has(keyPrefixOf(prefix) + MARK_SUFFIX)) return true;
     return this.#paths.range(prefix, endOfPrefix(prefix), { limit: 1 }).next().done !== true;
   }
 
@@ -88,11 +93,30 @@ export class Draft {
   end(): void {
     const lists = this.#base.lists?.();
     if (lists === undefined || lists.isEmpty) return;
-    for (const [path, entries] of this.#records) lists.changed(path, entries, this.#base.entries(path));
+    for (const [path, entries] of this.#records) {
+      const key = keyPrefixOf(path);
+      if (this.#records.has(key + MARK_SUFFIX) || this.#coverAt(path) !== undefined) lists.forget(key);
+      else lists.changed(path, entries, this.#base.entries(path));
+    }
   }
 
   #entries(path: Path): readonly Entry[] {
-    return this.#records.get(path) ?? this.#base.entries(path);
+    return this.#shown(path, this.#records.get(path) ?? this.#base.entries(path));
+  }
+
+  /** Applies the marks of deletes as they are with the batch (crdts/deletes/cover.ts). */
+  #shown(path: Path, entries: readonly Entry[]): readonly Entry[] {
+    if (!mayBeMarked(path) || !this.touches(path)) return entries;
+    return this.#coverAt(path)?.show(path, storedOf(entries)) ?? storedOf(entries);
+  }
+
+  readonly #stored = (path: Path): readonly Entry[] => this.#records.get(path) ?? storedOf(this.#base.entries(path));
+
+  #coverAt(path: Path): Cover | undefined {
+    if (!mayBeMarked(path)) return undefined;
+    const key = keyPrefixOf(path);
+    if (!this.#covers.has(key)) this.#covers.set(key, coverOf(this.#stored, key));
+    return this.#covers.get(key);
   }
 
   /** See `Host`. Writes made during the scan may or may not be visible. */
@@ -106,7 +130,7 @@ export class Draft {
         yield [next.value[0], this.#entries(next.value[0])];
       }
       if (next.done !== true && next.value[0] === path) next = own.next();
-      yield [path, this.#records.get(path) ?? entries];
+      yield [path, this.#shown(path, this.#records.get(path) ?? entries)];
     }
     for (; next.done !== true; next = own.next()) yield [next.value[0], this.#entries(next.value[0])];
   }
@@ -140,15 +164,21 @@ export class Draft {
     }
   }
 
-  #try({ path, decide, origin }: Edit, dot: Dot): void {
-    const before = this.#entries(path);
+  #try(edit: Edit, dot: Dot): void {
+    const cover = this.#coverAt(edit.path);
+    const { path, decide, origin } = cover?.spare(edit) ?? edit;
+    const before = this.#stored(path);
     const decision = readStored(path, () => decide(before, dot));
     // A hidden record has expired with its key, and reads as empty (crdts/records/hidden.ts). A removal finds no dot in
     // it, but will remove the stored ones.
     if (decision === null && !isHidden(before)) return;
     const after = decision === null ? [] : entriesAfter(decision, dot, draftTime(origin));
     this.#records.set(path, after);
-    this.#base.lists?.()?.changed(path, before, after);
+    if (cover === undefined && !isMarkPath(path)) this.#base.lists?.()?.changed(path, before, after);
+    else {
+      this.#base.lists?.()?.forget(keyPrefixOf(path));
+      if (path.endsWith(TYPE_BYTES.register)) this.#covers.delete(keyPrefixOf(path));
+    }
     this.#paths.put(path, NO_BYTES);
   }
 }

@@ -25,7 +25,7 @@ import {
 } from '../../core/cluster/notices.ts';
 import type { Write } from '../../runtime/node/write.ts';
 import { localCollection } from '../collections/collection.ts';
-import { mayBePurged, partsOf } from '../collections/parts.ts';
+import { partsOf } from '../collections/parts.ts';
 import { parentsOf } from '../collections/relations/parents.ts';
 import type { Definition, Reference } from '../collections/schema/definition.ts';
 import { checkIdIsFree } from '../collections/writing/trash.ts';
@@ -49,8 +49,7 @@ const BATCH_ROWS = 50;
 const keyOf = ({ prefix, collection, id }: UnsavedRow): string => `${prefix}${collection}/${id}`;
 
 const isMove = ({ references }: Definition, { kind, values }: UnsavedRow): boolean =>
-  kind === 'update' &&
-  references.some((each) => isCascading(each) && mayBePurged(each.parent) && each.column.name in values);
+  kind === 'update' && references.some((each) => isCascading(each) && each.column.name in values);
 
 const isReturn = (shared: SharedSpace, row: UnsavedRow): boolean =>
   row.kind === 'insert' && isReturned(shared, keyOf(row));

@@ -8,7 +8,6 @@ import {
   editOf,
   editsOfInsert,
   type FieldEdit,
-  isId,
   isRecordEdit,
   isStockEdit,
   refuseTakes,
@@ -27,9 +26,7 @@ import { liveCount, liveSum } from './queries/aggregates.ts';
 import { liveProblems, onChange, type RowChange } from './reading/changes.ts';
 import { type Conflicts, liveConflicts, resolveEdits } from './reading/conflicts.ts';
 import { checkEdits } from './relations/constraints.ts';
-import { isDevelopment } from './development.ts';
 import { type Definition, isDefinition } from './schema/definition.ts';
-import { erasingWarnings, printErasingWarnings } from './schema/erasing-delete.ts';
 import {
   idToInsert,
   insertEdits,
@@ -66,23 +63,27 @@ import { Readings } from './reading/readings.ts';
 import { isRemote, type Remote, RemoteCollection } from './remote/remote-collection.ts';
 import type { Problem, TrashedRow } from './reading/rows.ts';
 import type { Table } from './reading/table.ts';
-import { checkIdIsFree, liveTrash, purgeMany, purgeOne, restoreRow, trashRow } from './writing/trash.ts';
 import { warnOfUndefined } from './queries/undefined-filter.ts';
 import { type Duplicate, claimantsOf, liveDuplicates } from './relations/unique.ts';
 import { overLeftovers } from '../../../crdts/rows/leftovers.ts';
 import { unclaimedIn } from '../local/unclaimed.ts';
 import { accessOf, type SpaceAccess } from '../../api/access/contract.ts';
+import {
+  checkedIds,
+  checkIdIsFree,
+  forceIn,
+  liveTrash,
+  type PurgeOptions,
+  purgeRows,
+  restoreFromTrash,
+} from './writing/trash.ts';
 
 const collections = new WeakMap<object, WeakMap<Definition, object>>();
 
 function cached(owner: object, definition: Definition, create: () => object): object {
   const items = collections.get(owner) ?? new WeakMap<Definition, object>();
   collections.set(owner, items);
-  if (!items.has(definition)) {
-    items.set(definition, create());
-    // Children are defined after their parent, so `defineCollection` is too early.
-    if (isDevelopment()) printErasingWarnings(erasingWarnings([definition]));
-  }
+  if (!items.has(definition)) items.set(definition, create());
   return items.get(definition) as object;
 }
 
@@ -298,8 +299,8 @@ export class Collection<F extends Fields> extends Opaque {
   }
 
   /**
-   * The rows in the trash, the latest delete first. It leaves out the rows that are hidden with them, and a trashed row
-   * whose parent is missing or trashed too. Throws `InvalidOption` if the collection has no trash.
+   * The deleted rows that `restore` can bring back, the latest delete first. It leaves out the rows that have gone with them, and
+   * a row whose parent is missing.
    */
   get trashed(): Live<readonly TrashedRow<Row<F>>[]> {
     return this.#readable.values.get('trashed', () => liveTrash(this.#parts)) as Live<readonly TrashedRow<Row<F>>[]>;
@@ -387,36 +388,35 @@ export class Collection<F extends Fields> extends Opaque {
   };
 
   /**
-   * Deletes a row with all its fields, also those that the schema does not know. It wins over a concurrent update. The
-   * same batch deletes the row's declared documents and files, and cascades or clears the references to it. Throws
-   * `BatchTooLarge` if those are too many, and the errors of any write.
-   *
-   * If the collection has a trash, it only marks the row. That hides it with all that cascades from it, however much that is.
+   * Deletes a row with its cascading children and their declared documents and files, and clears the other references to them. It
+   * hides only what this store has, and `restore` brings that back until the retention ends. Does nothing if there is no such row.
+   * Throws the errors of any write.
    */
   readonly delete = (id: string): Write => {
-    if (!isId(id)) return this.#host.write([]);
-    this.#readable.titles.keep(id);
-    return (this.definition.trash === undefined ? deleteRow : trashRow)(this.#host, this.#parts, id);
+    if (!this.#readable.table.canHave(id)) return this.#host.write([]);
+    this.#parts.titles.keep(id);
+    return deleteRow(this.#host, this.#parts, id);
   };
 
   /**
-   * Takes a row out of the trash, which also shows what was hidden with it. Does nothing if the row is not in the trash. Throws
-   * `NotFound` if it was purged or never existed, `InvalidOption` if the collection has no trash, and the errors of any write.
+   * Takes a row out of the trash, with all that went with it. Does nothing if the row is shown, or has gone with its parent. Throws
+   * `NotFound` if it was purged or never existed, `InvalidRow` if its parent is missing or a unique value is taken, and the errors of any write.
    */
-  readonly restore = (id: string): Write => restoreRow(this.#host, this.#readable, id);
+  readonly restore = (id: string): Write => restoreFromTrash(this.#host, this.#readable, id);
 
   /**
-   * Deletes a row of the trash for good, with its documents and files. Members then remove its children. It cannot be undone, and
-   * does nothing if the row is not in the trash. Throws `InvalidOption` inside a batch or without a trash, and the errors of any write.
+   * Erases a deleted row now, with its documents and files. Members erase its children after the grace period, or at once with
+   * `force`. It cannot be undone, and does nothing if the row is not in the trash. Throws `InvalidOption` inside a batch, and the errors of any write.
    */
-  readonly purge = (id: string): Write => purgeOne(this.#host, this.#readable, id);
+  readonly purge = (id: string, options?: PurgeOptions): Write =>
+    purgeRows(this.#host, this.#readable, [id], forceIn(options)).at(-1) ?? this.#host.write([]);
 
   /**
    * Purges many rows, as to empty the trash, and notifies each live value once. It writes batches of up to 100 rows, and resolves
    * with their receipts. A member refuses each batch as a whole. Throws like `purge`.
    */
-  readonly purgeMany = (ids: readonly string[]): Promise<Receipt[]> =>
-    Promise.all(purgeMany(this.#host, this.#readable, ids));
+  readonly purgeMany = (ids: readonly string[], options?: PurgeOptions): Promise<Receipt[]> =>
+    Promise.all(purgeRows(this.#host, this.#readable, checkedIds(ids), forceIn(options)));
 
   /** Internal. */
   targetOf(id: string): Target {

@@ -40,6 +40,7 @@ export {
   parent,
   type RowWith,
 } from './queries/include.ts';
+export type { PurgeOptions } from './writing/trash.ts';
 export type { Placement } from './writing/order.ts';
 export type { Page } from './queries/page-cursor.ts';
 export type { Query } from './queries/query.ts';

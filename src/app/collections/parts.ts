@@ -1,7 +1,7 @@
 /** What all users of one collection in one store share. Using a collection also starts those that it is related to. */
 import type { FieldEdit } from '../../../crdts/rows/row-layout.ts';
 import type { Hub } from '../live/hub.ts';
-import { isCascading, leadsToTrash, parentIdOf } from '../../core/schema/row-state.ts';
+import { isCascading, parentIdOf } from '../../core/schema/row-state.ts';
 import { WeakCache } from '../live/weak-cache.ts';
 import type { Definition } from './schema/definition.ts';
 import { Indexes } from './indexes/finder.ts';
@@ -17,6 +17,9 @@ import { writtenIn } from './relations/unique-groups.ts';
 import { outlineOf } from './schema-description/outline.ts';
 import { Table } from './reading/table.ts';
 import { UnsentMoves } from './orphans/unsent-moves.ts';
+import { declareCollection, type RowDeleter } from '../live/row-keys.ts';
+import { editsOfRowDelete } from './writing/row-delete.ts';
+import { checkReturnedRow } from './relations/constraints.ts';
 
 export interface Parts {
   readonly table: Table;
@@ -38,7 +41,7 @@ export function partsOf(hub: Hub, definition: Definition): Parts {
   if (known !== undefined) return known;
   const table = new Table(hub, definition);
   const indexes = new Indexes(table);
-  const isPurgedWithParent = definition.references.some((each) => isCascading(each) && mayBePurged(each.parent));
+  const isPurgedWithParent = definition.references.some(isCascading);
   const moved =
     hub.source.isLeaf && isPurgedWithParent ? new MovedRows(table, (each) => partsOf(hub, each)) : undefined;
   const [order, moves] = [new ManualOrder(table, indexes), new UnsentMoves(table, (id) => moved?.keep(id))];
@@ -63,11 +66,15 @@ export function partsOf(hub: Hub, definition: Definition): Parts {
   if (hub.source.isLeaf && definition.files.length > 0) parts.held.push(new Orphans(table, new OrphanFiles(table)));
   if (hub.source.isLeaf && definition.documents.length > 0)
     parts.held.push(new Orphans(table, new OrphanDocuments(table)));
-  const { trash } = hub.source.shared;
-  if (mayBePurged(definition)) trash?.use({ description: outlineOf(definition) });
-  else trash?.useWithoutTrash(definition.name);
+  hub.source.shared.trash?.use({ description: outlineOf(definition) });
+  declareCollection(hub.source, definition.name, () => deleterOf(partsOf(hub, definition)));
   return parts;
 }
+
+const deleterOf = (parts: Parts): RowDeleter => ({
+  editsOfDelete: (id) => editsOfRowDelete(parts, id),
+  checkReturned: (id, isRoot) => checkReturnedRow(parts, id, isRoot),
+});
 
 /** Call before a write to the row `id`. Keeps its title, and those of the rows that it refers to, or will after `edits`. */
 export function keepTitles({ table, titles }: Parts, id: string, edits: readonly FieldEdit[] = []): void {
@@ -80,6 +87,3 @@ export function keepTitles({ table, titles }: Parts, id: string, edits: readonly
     if (typeof parent === 'string') partsOf(hub, reference.parent).titles.keep(parent);
   }
 }
-
-/** True if the collection has a trash, or refers to one that has, also through others. */
-export const mayBePurged = (definition: Definition): boolean => leadsToTrash(definition, () => true);

@@ -18,7 +18,7 @@
  */
 import type { Actor } from '../../../crdts/causality/dot.ts';
 import { isRemovedWith, removalOf } from '../../../crdts/handles/host.ts';
-import { endOfPrefix, type Path, SYSTEM, typeOf } from '../../../crdts/encoding/path.ts';
+import { endOfPrefix, type Path, SYSTEM, typeOf, keyPrefixOf } from '../../../crdts/encoding/path.ts';
 import { type Entry, ofKind } from '../../../crdts/records/record.ts';
 import { SortedMap } from '../../../crdts/ordered/sorted-map.ts';
 import { counterValue } from '../../../crdts/types/counter.ts';
@@ -26,6 +26,8 @@ import { CauseWait } from './cause-wait.ts';
 import type { Knowledge } from '../../api/access/replica.ts';
 import type { Edit } from '../../../crdts/records/records.ts';
 import { isProvisional } from '../../../crdts/causality/provisional.ts';
+import { isMarkPath } from '../../../crdts/deletes/mark-path.ts';
+import { storedOf } from '../../../crdts/deletes/cover.ts';
 
 /** The memory limit for images. Above it, the view shows the store as it is, and is loading until that is whole. */
 export const IMAGE_BYTES_MAX = 32 * 2 ** 20;
@@ -169,14 +171,23 @@ export class ConsistentView {
   edit(what: readonly Edit[] | Path): void {
     if (this.#images.size === 0) return;
     for (const { path, decide } of typeof what === 'string' ? this.#removalsUnder(what) : what) {
+      if (isMarkPath(path)) this.#showKey(keyPrefixOf(path));
       const image = this.#images.get(path);
-      if (image === undefined) continue;
+      if (image === undefined || isMarkPath(path)) continue;
       const dot = { actor: NOBODY, n: ++this.#dotCount };
       const decision = decide(image, dot);
       if (decision === null) continue;
       const { keep, kind, body, expires } = decision;
       if (!this.#unedited.has(path)) this.#unedited.set(path, image);
       this.#images.put(path, [...keep, { ...dot, time: Number.MAX_SAFE_INTEGER, kind, body, expires }]);
+    }
+  }
+
+  /** A local delete or restore acts on the row as the store has it. */
+  #showKey(key: Path): void {
+    for (const [path, image] of [...this.imagesUnder(key)]) {
+      if (!this.#unedited.has(path)) this.#unedited.set(path, image);
+      this.#images.put(path, this.#base.entries(path));
     }
   }
 
@@ -212,7 +223,8 @@ const bytesOf = (entries: readonly Entry[]): number =>
 
 /** True if a reader cannot tell the two apart. A stand-in dot reads like the real dot with its payload. */
 function readsSame(path: Path, image: readonly Entry[], entries: readonly Entry[]): boolean {
-  const [before, after] = [ofKind(image, 'live'), ofKind(entries, 'live')];
+  const dotsIn = (each: readonly Entry[]): Entry[] => ofKind(isMarkPath(path) ? storedOf(each) : each, 'live');
+  const [before, after] = [dotsIn(image), dotsIn(entries)];
   if (before.length === 0 || after.length === 0) return before.length === after.length;
   if (typeOf(path) === 'counter') return counterValue(image) === counterValue(entries);
   return before.length === after.length && before.every((entry, i) => isSameEntry(entry, after[i] as Entry));

@@ -4,12 +4,25 @@
  */
 import { endOfName, nameAt, type Path } from '../../../crdts/encoding/path.ts';
 import type { Source } from './source.ts';
+import type { Edit } from '../../../crdts/records/records.ts';
 
-const names = new WeakMap<Source, Set<string>>();
-
-export function declareCollection(source: Source, name: string): void {
-  names.set(source, (names.get(source) ?? new Set<string>()).add(name));
+/** What undo and `store.delete` need of a collection. */
+export interface RowDeleter {
+  /** Returns the edits of a delete (src/core/schema/deleting.ts), or none if there is no such row. */
+  editsOfDelete(id: string): Edit[];
+  /** Call inside the batch that restores the row. Throws `InvalidRow` if a unique value is taken, or if the root's parent is missing. */
+  checkReturned(id: string, isRoot: boolean): void;
 }
+
+const names = new WeakMap<Source, Map<string, () => RowDeleter>>();
+
+export function declareCollection(source: Source, name: string, deleter: () => RowDeleter): void {
+  names.set(source, (names.get(source) ?? new Map<string, () => RowDeleter>()).set(name, deleter));
+}
+
+/** Returns undefined unless the key is that of a row. */
+export const deleterAt = (source: Source, key: string): RowDeleter | undefined =>
+  names.get(source)?.get(key.slice(0, Math.max(0, key.lastIndexOf('/'))))?.();
 
 /** Returns the path of the map of the row that `path` belongs to, or undefined if it belongs to none. */
 export function rowAt(source: Source, path: Path): Path | undefined {

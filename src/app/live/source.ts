@@ -13,7 +13,7 @@
  * In a follower tab, the store reads from a *mirror*, which applies each of the leader's commits as one *frame*
  * (src/browser/follower/mirror.ts).
  */
-import { endOfPrefix, keyRange, type Path } from '../../../crdts/encoding/path.ts';
+import { endOfPrefix, keyRange, type Path, keyPrefixOf } from '../../../crdts/encoding/path.ts';
 import { type Entry, expiryOf } from '../../../crdts/records/record.ts';
 import type { RowRecords } from '../../../crdts/rows/row-access.ts';
 import { isSummary } from '../../../crdts/types/counter.ts';
@@ -29,6 +29,7 @@ import { accessOf, type SharedSpace, type SpaceAccess, type Subscriber } from '.
 import type { ReplicaReader } from '../../api/access/replica.ts';
 import type { Edit } from '../../../crdts/records/records.ts';
 import { provideLive } from '../../api/access/imported.ts';
+import { isMarkPath } from '../../../crdts/deletes/mark-path.ts';
 
 /** `paths` may have repeats, and is null if any path may have changed. It is empty if only `isLoading` or `isSettled` has. */
 export type StepListener = (paths: readonly Path[] | null) => void;
@@ -279,6 +280,9 @@ export class Source implements Subscriber {
     }
     for (const { path, isOwnOnly } of what) {
       touched.push(path);
+      // A mark changes how the other records of its key read.
+      if (isMarkPath(path))
+        for (const [each] of this.access.scan(keyPrefixOf(path), endOfPrefix(keyPrefixOf(path)))) touched.push(each);
       // A step needs only the paths.
       if (this.#writeListeners.size === 0) continue;
       if (!before.has(path)) before.set(path, this.access.entries(path));
@@ -313,6 +317,7 @@ export class Source implements Subscriber {
   withdrawn(edits: readonly Edit[]): void {
     // An image cannot give back an edit.
     if (edits.some(({ path }) => this.#view.hasImage(path))) this.#view.reset();
+    if (edits.some(({ path }) => isMarkPath(path))) this.#unreported = null;
     for (const { path } of edits) this.#unreported?.push(path);
     this.#schedule();
   }

@@ -10,7 +10,7 @@ import { decodeStoredRecord, Engine } from '../../../crdts/engine/engine.ts';
 import { hasCode } from '../../../crdts/errors/error.ts';
 import { isRecordKey, isRemovalKey, KEYS_END, pathOfRecordKey, RECORD_KEYS } from '../../../crdts/engine/key-layout.ts';
 import { Lists } from '../../../crdts/lists/list-counts.ts';
-import type { Path } from '../../../crdts/encoding/path.ts';
+import { type Path, keyPrefixOf, endOfPrefix } from '../../../crdts/encoding/path.ts';
 import type { Entry } from '../../../crdts/records/record.ts';
 import type { Key } from '../../../crdts/ordered/store.ts';
 import { ShownRecords } from '../../core/replica/data/shown-records.ts';
@@ -33,6 +33,7 @@ import type { Watched } from '../../api/store/space/watches.ts';
 import { savedIdentity } from '../../core/cluster/identity.ts';
 import type { Prefixes } from '../../core/cluster/prefixes.ts';
 import { pathsOf } from '../../core/replica/leaves/holding.ts';
+import { isMarkPath } from '../../../crdts/deletes/mark-path.ts';
 
 /** Beyond this many, changed paths are not tracked individually, and watches recheck everything. */
 const CHANGED_MAX = 10_000;
@@ -213,7 +214,18 @@ export class Mirror {
     this.#memory.haveRemovalsChanged = false;
     // A sliced removal has started to hide records, or the contents were reloaded.
     if (haveRemovalsChanged || changed === null) this.lists.forget('');
-    this.#changed(changed && this.#withoutEvicted([...changed]));
+    this.#changed(changed && this.#withoutEvicted(this.#withCovered(changed)));
+  }
+
+  /** Adds the other records of the keys with marks, because a delete or restore changes how they read. */
+  #withCovered(changed: Set<Path>): Path[] {
+    const { engine } = this;
+    const keys = [...changed].filter((path) => isMarkPath(path) || engine.marks.has(path)).map(keyPrefixOf);
+    for (const key of new Set(keys)) {
+      this.lists.forget(key);
+      for (const [path] of engine.storedRows(key, endOfPrefix(key))) changed.add(path);
+    }
+    return [...changed];
   }
 
   /**

@@ -13,6 +13,10 @@ import { type Path, typeOf } from '../../../crdts/encoding/path.ts';
 import { replaceChunks } from '../../../crdts/types/chunks.ts';
 import { addToCounter, chainOf } from '../../../crdts/types/counter.ts';
 import { addValue, overwrite, writeTombstone } from '../../../crdts/types/register.ts';
+import { isMarkPath } from '../../../crdts/deletes/mark-path.ts';
+import { withRenamedDots } from '../../../crdts/deletes/mark.ts';
+import { isProvisional } from '../../../crdts/causality/provisional.ts';
+import type { Clock } from '../../../crdts/causality/clock.ts';
 
 /** The fields of an edit that travel unchanged. They must survive JSON (rescue.ts). Earlier releases ignore them. */
 type Attributes = Omit<Edit, 'path' | 'decide' | 'row' | 'isOwnOnly' | 'replaces'>;
@@ -53,7 +57,17 @@ export function withReplaced(intent: Intent, otherOf: (dot: Dot) => Dot | undefi
     const other = otherOf({ actor: name.slice(0, 8) as Actor, n: Number(name.slice(8)) });
     if (other !== undefined) replaces.add(other.actor + other.n);
   }
-  return { ...intent, replaces };
+  if (intent.body === undefined || !isMarkPath(intent.path)) return { ...intent, replaces };
+  // The mark of a delete lists the dots that it has seen.
+  const rename = (dots: Clock): void =>
+    dots.clone().forEach((actor, from, to) => {
+      for (let n = from; n <= to && isProvisional({ actor, n }); n++) {
+        const other = otherOf({ actor, n });
+        if (other === undefined) continue;
+        dots.add(other.actor, other.n);
+      }
+    });
+  return { ...intent, replaces, body: withRenamedDots(intent.body, rename) };
 }
 
 export function withDependencies(intent: Intent, rename: (dot: Dot) => readonly Dot[]): Intent {

@@ -42,7 +42,9 @@ const HAS_KEYS = 8;
 const HAS_SPACES = 512;
 const READS_UPLOADS = 4096;
 const RESTS_WITH_MEMBERS = 2 ** 15;
+/** Only a leaf sets the first, and only a member the second. */
 const KEEPS_LOST = 2 ** 17;
+const READS_MARKS = 2 ** 17;
 const HAS_RESTORED_SPACES = 2 ** 19;
 const OFFERS = 2 ** 21;
 const RETURNS = 2 ** 23;
@@ -162,6 +164,7 @@ function fieldsOf(m: Message): unknown[] {
           (m.offers ? OFFERS : 0) +
           (m.keepsLost ? KEEPS_LOST : 0) +
           (m.judges ? JUDGES : 0) +
+          (m.readsMarks ? READS_MARKS : 0) +
           (m.hasKeys ? HAS_KEYS : 0) +
           (m.isOutdated ? 0 : FIXED_FLAGS[m.role]),
         m.actor,
@@ -405,8 +408,9 @@ function readHello(items: Items): Hello {
     ...((flags & READS_UPLOADS) !== 0 && { readsUploads: true }),
     ...((flags & RETURNS) !== 0 && { returns: true }),
     ...((flags & OFFERS) !== 0 && { offers: true }),
-    ...((flags & KEEPS_LOST) !== 0 && { keepsLost: true }),
+    ...((flags & (KEEPS_LOST | LEAF)) === KEEPS_LOST + LEAF && { keepsLost: true }),
     ...((flags & JUDGES) !== 0 && { judges: true }),
+    ...((flags & (READS_MARKS | LEAF)) === READS_MARKS && { readsMarks: true }),
     ...((flags & HAS_KEYS) !== 0 && { hasKeys: true }),
   };
 }

@@ -97,6 +97,8 @@ export interface Hello {
   readonly readsUploads?: true;
   /** The sender is a member that applies write rules or a quota to the receiver's writes. */
   readonly judges?: true;
+  /** The sender's rules understand the marks of deletes. Set only with `judges`. */
+  readonly readsMarks?: true;
   /** The sender knows that spaces are enabled. */
   readonly hasSpaces?: true;
   /** The sender stores spaces from a backup, which wait for spaces to be enabled. */

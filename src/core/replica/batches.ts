@@ -36,7 +36,12 @@ export class Batches {
   }
 
   changed(path: Path, before: StoredRecord, after: StoredRecord): void {
-    if (this.#changed.length < CHANGED_PATHS_MAX && isLiveChanged(before, after)) this.#changed.push(path);
+    if (this.#changed.length < CHANGED_PATHS_MAX && isLiveChanged(before, after)) this.add(path);
+  }
+
+  /** Notes a record that may read differently. */
+  add(path: Path): void {
+    if (this.#changed.length < CHANGED_PATHS_MAX) this.#changed.push(path);
   }
 
   /** Closes the open batch, and returns its number. */

@@ -11,7 +11,7 @@ import { type Clock, dotCountOf } from '../../../crdts/causality/clock.ts';
 import type { Actor, Dot } from '../../../crdts/causality/dot.ts';
 import { isCorruptionError } from '../../../crdts/engine/engine.ts';
 import { HearsayError } from '../../../crdts/errors/error.ts';
-import { type Path, SYSTEM } from '../../../crdts/encoding/path.ts';
+import { type Path, SYSTEM, endOfPrefix } from '../../../crdts/encoding/path.ts';
 import type { StoredRecord, SentRecord } from '../../../crdts/records/record.ts';
 import { isEntered, wallMsOf } from '../../../crdts/causality/timestamp.ts';
 import type { Hello } from '../protocol/messages.ts';
@@ -60,6 +60,15 @@ export class Events implements ComponentEvents {
     if (isSystem) this.#systemChanged(path, before, after);
     parts.links.changed(path, before, after);
     parts.batches.changed(path, before, after);
+  }
+
+  coverChanged(key: Path): void {
+    const { batches, engine, holding, reach, stocks } = this.#parts;
+    const isHeld = !holding.isEvicting && reach.holds(key);
+    for (const [path, record] of [...engine.storedRows(key, endOfPrefix(key))]) {
+      if (isHeld) batches.add(path);
+      if (record !== null) stocks.coverChanged(path);
+    }
   }
 
   #systemChanged(path: Path, before: StoredRecord, after: StoredRecord): void {

@@ -67,6 +67,8 @@ import { Confirmations } from './leaves/confirmations.ts';
 import { Contacts } from './members/contacts.ts';
 import { WallClock } from './checks/wall-clock.ts';
 import { WriterIds } from './leaves/writer-ids.ts';
+import { Purger } from './trash/purger.ts';
+import { DeletedBytes } from './trash/trash-quota.ts';
 
 export class MemberRole implements RoleHooks {
   readonly rules: Rules;
@@ -75,6 +77,7 @@ export class MemberRole implements RoleHooks {
   readonly horizon: Horizon;
   readonly quietLinks: QuietLinks | undefined;
   readonly trashNotes: TrashNotes;
+  readonly purger: Purger;
   readonly recovery: Recovery;
   readonly refusals = null;
   readonly expiryTurns: ExpiryTurns;
@@ -90,6 +93,7 @@ export class MemberRole implements RoleHooks {
   readonly #parts: RoleParts;
   readonly #core: Core;
   readonly #authors: Authors;
+  readonly #deletedBytes: DeletedBytes;
   readonly #happenedTakes: HappenedTakes;
   readonly #naming: DeviceNaming;
   readonly #baseMaker: BaseMaker;
@@ -113,7 +117,16 @@ export class MemberRole implements RoleHooks {
     const corrupt = (path: Path): void => parts.contents.guard.corrupt(path);
     const { hash, shares, manager, shownAt } = parts;
     this.#happenedTakes = new HappenedTakes(core.engine, writing, () => now().wallMs);
-    const features = ruleFeaturesOf(parts, this.#happenedTakes);
+    this.purger = new Purger({
+      core,
+      now,
+      horizon: () => this.horizon,
+      write: (edits) => writing.applyWhole(edits),
+      rank: () => this.trashNotes.rank,
+      mayBeOutdated: (writtenMs) => this.recovery.mayBeOutdated(writtenMs, now().wallMs),
+    });
+    this.#deletedBytes = new DeletedBytes(core.engine, this.purger);
+    const features = ruleFeaturesOf(parts, this.#happenedTakes, this.#deletedBytes);
     const ledgerOf: RulesParts['ledgerOf'] = (map) => shares.ledgerOf(map);
     this.rules = new Rules({ core, now, links, writing, corrupt, hash, features, ledgerOf, shownAt, cluster }, rules);
     this.#missingRules = cluster && new MissingRules(cluster, core.links, parts.hangUp);
@@ -132,7 +145,7 @@ export class MemberRole implements RoleHooks {
       isRemoving: () => !parts.replica.removals.isIdle,
       write: (edits) => writing.applyWhole(edits),
     });
-    this.trashNotes = new TrashNotes(core, now, writing);
+    this.trashNotes = new TrashNotes(core, now);
     this.expiryTurns = new ExpiryTurns(core);
     this.keyExpiry = new KeyExpiry({
       core,
@@ -299,7 +312,6 @@ export class MemberRole implements RoleHooks {
   joined(link: Link, records: readonly SentRecord[]): void {
     this.rules.compensations.repeatRemovals(link, records);
     this.recovery.joined(records);
-    this.trashNotes.clocks.joined(link);
     this.#naming.store(link);
     for (const context of this.#parts.links.get(link.id)?.traces?.arrived(records) ?? [])
       this.#parts.effect({ type: 'traced', node: link.info?.node ?? '', context });
@@ -333,6 +345,8 @@ export class MemberRole implements RoleHooks {
     this.#baseMaker.changed(path);
     this.duplicates.changed(path, after);
     this.trashNotes.changed(path, before.entries, after.entries);
+    this.purger.changed(path, before.entries, after.entries);
+    this.#deletedBytes.changed(path);
     this.lostDeletes.changed(path, before.entries, after.entries);
     this.rules.changed(path, before, after);
     this.#happenedTakes.changed(path, before.entries, after.entries);
@@ -343,7 +357,6 @@ export class MemberRole implements RoleHooks {
     if (user !== undefined) this.#authors.requested(dots, user, this.#parts.now().wallMs);
     this.rules.restores?.written(dots);
     this.#happenedTakes.written(dots);
-    this.trashNotes.clocks.written();
     if (trace !== undefined && dots.length > 0) this.#sendTrace(dots, trace);
   }
 
@@ -375,6 +388,7 @@ export class MemberRole implements RoleHooks {
     this.contacts.sweep(now);
     this.duplicates.sweep(now);
     this.keyExpiry.sweep(now);
+    this.purger.sweep(now);
     this.#baseMaker.advance(now);
   }
 

@@ -92,11 +92,17 @@ export class Progress {
       parts.contents.guard.tick(now);
       parts.stocks.tick(now);
       if (parts.roleHooks.duplicates?.isDue) parts.roleHooks.duplicates.step(now);
+      if (this.#isPurgeDue) parts.roleHooks.purger!.step();
       if (parts.tombstones.isSweeping || now.monoMs >= this.#sweepMs) this.#sweep(now);
     } catch (error) {
       this.#survive(error);
     }
     this.advance(now);
+  }
+
+  /** The disk sets the pace. */
+  get #isPurgeDue(): boolean {
+    return this.#parts.roleHooks.purger?.isDue === true && this.#parts.batches.aheadCount <= 2;
   }
 
   #sweep(now: Now): void {
@@ -127,7 +133,7 @@ export class Progress {
     const { aheadCount } = parts.batches;
     if (parts.removals.isDue(aheadCount) || parts.holding.isDue(aheadCount) || parts.tombstones.isSweeping)
       return now.monoMs;
-    if (parts.roleHooks.duplicates?.isDue) return now.monoMs;
+    if (parts.roleHooks.duplicates?.isDue || this.#isPurgeDue) return now.monoMs;
     return Math.min(
       parts.space?.nextMs(this.#sweepMs, now) ?? this.#sweepMs,
       parts.contents.guard.nextMs(now),

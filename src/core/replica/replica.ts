@@ -54,6 +54,8 @@ import type { SpaceHooks } from './space-hooks.ts';
 import type { WallClock } from './checks/wall-clock.ts';
 import type { WriterIds } from './leaves/writer-ids.ts';
 import type { ShareManager } from './stock/share-manager.ts';
+import { PATHS_END } from '../../../crdts/engine/key-layout.ts';
+import type { Purger } from './trash/purger.ts';
 
 export class Replica implements ReplicaCore {
   readonly admin: NodeOperations;
@@ -80,6 +82,7 @@ export class Replica implements ReplicaCore {
   readonly horizon: Horizon | undefined;
   /** Undefined on a leaf. */
   readonly trashNotes: TrashNotes | undefined;
+  readonly purger: Purger | undefined;
   /** Undefined in the default space. */
   readonly space: SpaceHooks | undefined;
   readonly spaceName: string | undefined;
@@ -111,6 +114,7 @@ export class Replica implements ReplicaCore {
     this.duplicates = parts.roleHooks.duplicates;
     this.horizon = parts.roleHooks.horizon;
     this.trashNotes = parts.roleHooks.trashNotes;
+    this.purger = parts.roleHooks.purger;
     this.wallClock = parts.roleHooks.wallClock;
     this.writerIds = parts.roleHooks.writerIds;
     this.spaceName = options.space?.name;
@@ -239,6 +243,10 @@ export class Replica implements ReplicaCore {
 
   closeBatch(now: Now): number {
     const { batches, contents, roleHooks } = this.#parts.enter(now);
+    const { marks } = this.engine;
+    // The indexes of 0.6.0 have entries for deleted rows.
+    if (!marks.isComplete && marks.complete(this.engine.storedRows('', PATHS_END))) this.indexSets.drop();
+    roleHooks.purger?.visitChanged();
     roleHooks.makeBase(now);
     this.#progress.advance(now);
     this.engine.closeBatch();

@@ -47,6 +47,7 @@ import type { WallClock } from './checks/wall-clock.ts';
 import type { WriterIds } from './leaves/writer-ids.ts';
 import type { Writing } from './writing.ts';
 import type { AuthorWait } from '../sync/author-wait.ts';
+import type { Purger } from './trash/purger.ts';
 
 /** The components that a role drives. */
 export interface RoleParts {
@@ -122,6 +123,8 @@ export interface RoleHooks
   readonly quietLinks?: QuietLinks | undefined;
   /** Members only. */
   readonly trashNotes?: TrashNotes;
+  /** Members only. */
+  readonly purger?: Purger;
   /** Members only. */
   readonly keyExpiry?: KeyExpiry;
   /** Members only. */

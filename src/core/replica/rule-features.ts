@@ -1,18 +1,20 @@
-/** Wires stocks, deadlines and the trash to a member's write rules. rules/validation/features.ts explains each question. */
+/** Wires stocks, deadlines and deletes to a member's write rules. rules/validation/features.ts explains each question. */
 import { isAllowancePath, isLedgerPath, isTransferPath } from '../../../crdts/stocks/stock-path.ts';
 import { BatchDeadlines, checkNewDeadlines, HAS_EXPIRED } from './deadlines/batch-deadlines.ts';
 import { mayConcernDeadlines } from './deadlines/deadline-writes.ts';
 import type { RoleParts } from './role.ts';
 import type { Features } from './rules/validation/features.ts';
-import type { RecordSource } from './rules/validation/reader.ts';
 import type { HappenedTakes } from './stock/happened-takes.ts';
 import { checkLedgers, writesIn } from './stock/stock-validation.ts';
-import { withoutTrashMarks } from './trash/trash-quota.ts';
+import { BatchMarks, checkMarks, mayConcernMarks, withTrash } from './trash/batch-marks.ts';
+import type { DeletedBytes } from './trash/trash-quota.ts';
 
-export function ruleFeaturesOf({ core, shares, shown, shownAt }: RoleParts, happenedTakes: HappenedTakes): Features {
+export function ruleFeaturesOf(
+  { core, shares, shownAt }: RoleParts,
+  happenedTakes: HappenedTakes,
+  deleted: DeletedBytes,
+): Features {
   const { engine } = core;
-  // With the records of expired keys, which take up room until they are deleted.
-  const stored: Pick<RecordSource, 'entries'> = { entries: (path) => shown(path, engine.read(path)) };
   return {
     // Stocks
     isAlwaysValidated: isLedgerPath,
@@ -25,12 +27,18 @@ export function ruleFeaturesOf({ core, shares, shown, shownAt }: RoleParts, happ
     isListedInNotice: (path) => !isTransferPath(path) || isAllowancePath(path),
 
     // Deadlines
-    checkBypasses: checkNewDeadlines,
+    checkBypasses: (changes, token) => checkNewDeadlines(changes, token) ?? checkMarks(engine, changes),
     viewOf: (whole, nowMs) =>
       mayConcernDeadlines(engine, whole) ? new BatchDeadlines(whole, shownAt(nowMs), nowMs) : undefined,
     revivalReason: HAS_EXPIRED,
 
-    // The trash
-    countedInQuota: (changes) => withoutTrashMarks(changes, stored),
+    // Deletes
+    deletesIn: (records, earlier, changes) =>
+      mayConcernMarks(engine, earlier) || mayConcernMarks(engine, changes)
+        ? new BatchMarks(records(), earlier, changes)
+        : undefined,
+    withTrash,
+    deletedBytes: (prefixes) => deleted.under(prefixes),
+    makeRoom: (prefixes, quota) => deleted.makeRoom(prefixes, quota),
   };
 }

@@ -19,6 +19,7 @@ import { eventsOf } from '../../../crdts/records/origin.ts';
 import type { WriterId } from '../cluster/identity.ts';
 import type { Core, Now } from '../sync/core.ts';
 import type { History } from '../sync/upload/history.ts';
+import { fittedToMarks } from './data/mark-writes.ts';
 
 export interface WritingParts {
   readonly core: Core;
@@ -60,6 +61,8 @@ export class Writing {
   /** Applies all edits or none. `before` runs first, as part of the same atomic step. */
   applyWhole(edits: readonly Edit[], before?: () => void): Dot[] {
     if (edits.length <= 1) return this.#applyAll(edits, before);
+    // A corrupt mark must throw before anything is written.
+    for (const { path } of edits) this.#parts.core.engine.marks.coverAt(path);
     return this.#parts.core.engine.whole(edits, () => this.#applyAll(edits, before));
   }
 
@@ -67,20 +70,22 @@ export class Writing {
     before?.();
     let dots: Dot[] = [];
     let time: number | undefined;
+    let first: number | undefined;
+    const { engine } = this.#parts.core;
     const isLeaf = this.#parts.core.role === 'leaf';
     for (let at = 0; at < edits.length; at++) {
-      const edit = edits[at]!;
       this.ensureActor();
+      first ??= engine.clock.max(engine.actor!) + 1;
+      const edit = fittedToMarks(engine, edits[at]!, first, isLeaf);
       // ⚑ refusal-whole: the events of a leaf's batch are recognised by their timestamp.
       if (isLeaf) time ??= this.#time.next(this.#wallMs);
       const count = dots.length;
-      const rowEdits = this.#parts.core.engine.newRowAt(edits, at);
+      const rowEdits = engine.newRowAt(edits, at);
       if (rowEdits !== undefined) {
         this.#addRow(rowEdits, time, dots);
         at += rowEdits.edits.length - 1;
       } else if (edit.origin !== undefined) {
-        const { core } = this.#parts;
-        const events = eventsOf(edit, time ?? this.#time.next(this.#wallMs), () => core.engine.read(edit.path).entries);
+        const events = eventsOf(edit, time ?? this.#time.next(this.#wallMs), () => engine.read(edit.path).entries);
         for (const dot of events.flatMap((event) => this.apply(...event) ?? [])) dots = pushed(dots, dot);
       } else if (isLeaf && edit.path[0] !== SYSTEM) {
         for (const dot of this.#applyNaming(edit, time)) dots = pushed(dots, dot);

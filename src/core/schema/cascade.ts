@@ -22,6 +22,7 @@ export interface CascadeStep<Referrer extends CascadeReferrer> extends CascadeRo
   readonly key: string;
   readonly referrer: Referrer;
   readonly parentId: string;
+  readonly parentKey: string;
 }
 
 /** Asks for the stored rows that have one of `parentIds` in the field of `referrer`. */
@@ -46,7 +47,7 @@ export interface Cascade<Referrer extends CascadeReferrer> {
   /** The plan is complete once all are answered. */
   readonly searches: Iterable<Search<Referrer>>;
   /** By key, in the order in which they were found. The root is the first. */
-  readonly deleted: ReadonlyMap<string, CascadeRow<Referrer>>;
+  readonly deleted: ReadonlyMap<string, CascadeRow<Referrer> | CascadeStep<Referrer>>;
   /** Returns the references to empty. Those in deleted rows are left out. */
   readonly cleared: () => CascadeStep<Referrer>[];
   /** The delete removes at least this many records. */
@@ -67,10 +68,20 @@ export function planCascade<Referrer extends CascadeReferrer>(
       for (const referrer of referrersOf(parents[0]!.collection)) {
         const found: CascadeRow<Referrer>[] = [];
         const add: Search<Referrer>['add'] = (id, parentId) => {
-          const step = { collection: referrer.child, id, key: `${referrer.child.name}/${id}`, referrer, parentId };
+          const step = {
+            collection: referrer.child,
+            id,
+            key: `${referrer.child.name}/${id}`,
+            referrer,
+            parentId,
+            parentKey: `${parents[0]!.collection.name}/${parentId}`,
+          };
           if (referrer.onDelete === 'clear') clearings.push(step);
-          else if (deleted.size < deleted.set(step.key, step).size) found.push(step);
-          else return undefined;
+          else if (deleted.has(step.key)) return undefined;
+          else {
+            deleted.set(step.key, step);
+            found.push(step);
+          }
           return step;
         };
         yield { referrer, parentIds: parents.map(({ id }) => id), add };

@@ -40,6 +40,8 @@ export interface PeerInfo extends DeviceNamed {
   /** See `Hello.readsUploads` and `Hello.judges`. */
   readonly readsUploads: boolean;
   readonly appliesRules: boolean;
+  /** See `Hello.readsMarks`. */
+  readonly readsMarks: boolean;
   /** See `Hello.returns`. */
   readonly returns: boolean;
   /** See `Hello.keepsLost`. */

@@ -9,8 +9,6 @@
 import type { Engine } from '../../../crdts/engine/engine.ts';
 import { parsePath, type Path } from '../../../crdts/encoding/path.ts';
 import { PURGED_SUFFIX } from '../../../crdts/rows/row-layout.ts';
-import { Purge } from '../../api/store/features/trash-purge.ts';
-import type { LocalSpace } from '../../api/store/space/local-space.ts';
 import type { Change } from '../../core/replica/rules/validation/rule.ts';
 import { isRestoredWithRow } from './deleted-rows.ts';
 import { violation } from './laws.ts';
@@ -18,30 +16,6 @@ import { type Batch, isRowId, isTrashing, type Ledger, type Write } from './ledg
 import type { Version } from './options.ts';
 import { cascadingOf, pathOfField, rowAt, type RowName, StoredRows } from './stored-rows.ts';
 import { isDocument, nameOf, NOTHING, shown } from './values.ts';
-
-type PurgeWatcher = (space: LocalSpace, paths: readonly Path[], write: () => void) => void;
-
-/** Returns the real purge, with `around` called for each of its writes. */
-export const watchedPurge = (around: PurgeWatcher): typeof Purge =>
-  class extends Purge {
-    constructor(space: LocalSpace) {
-      const write: LocalSpace['node']['write'] = (edits) => {
-        let written: ReturnType<typeof write> | undefined;
-        const paths = edits.map(({ path }) => path);
-        around(space, paths, () => void (written = space.node.write(edits)));
-        return written as ReturnType<typeof write>;
-      };
-      super(overridden(space, { node: overridden(space.node, { write }) }));
-    }
-  };
-
-const overridden = <Target extends object>(target: Target, overrides: Partial<Target>): Target =>
-  new Proxy(target, {
-    get(_, name) {
-      const value: unknown = Reflect.get(Object.hasOwn(overrides, name) ? overrides : target, name);
-      return typeof value === 'function' ? value.bind(target) : value;
-    },
-  });
 
 /**
  * Call before a purge writes `paths`. It may erase a row whose retention is over, or whose parent is being purged. Of any other

@@ -5,7 +5,7 @@
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import { runtimeOf } from '../../api/store/features/space-copy.ts';
 import { runAgreement } from '../../api/store/features/running-agreement.ts';
-import { Purge } from '../../api/store/features/trash-purge.ts';
+import { convertOldTrash } from '../../api/store/features/old-trash.ts';
 import * as leaf from '../../api/store/leaf-features.ts';
 import { type Environment, NODE } from '../../api/store/open-in.ts';
 import type { ApiStore } from '../../api/types/api-store.ts';
@@ -75,7 +75,7 @@ export class Line {
       preloadSpaces: async () => runtimeOf,
       loadAgreement: async () => runAgreement,
       loadLeaf: async () => leaf,
-      loadPurge: async () => Purge,
+      loadOldTrash: async () => convertOldTrash,
       roleWith: roleInNodeWith,
     };
   }

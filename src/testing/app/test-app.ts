@@ -13,7 +13,6 @@
  * their version, close spaces, sign out and lose rights. It checks the laws (laws.ts) and the app's invariant. A failing story is shrunk.
  */
 import { HearsayError } from '../../../crdts/errors/error.ts';
-import { erasingWarnings, printErasingWarnings } from '../../app/collections/schema/erasing-delete.ts';
 import { excusedIn } from '../kit/excuses.ts';
 import { SimulationFailure } from '../kit/failure.ts';
 import { catchingRejections } from '../kit/rejections.ts';
@@ -90,7 +89,6 @@ export async function testApp<
 
 async function runAll(app: App): Promise<AppTestReport> {
   const { runs, seed: first, replay } = app;
-  printErasingWarnings(erasingWarnings(Object.values(app.versions[0].collections)));
   const scenario = SCENARIOS[app.scenario];
   const page = app.tabs === 0 ? undefined : await import('./browser/browser.ts');
   await page?.preloadPage();

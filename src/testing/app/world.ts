@@ -29,7 +29,6 @@ import { Disk } from './disk.ts';
 import { Drive } from './drive.ts';
 import { replaceGlobals } from './globals.ts';
 import { violation } from './laws.ts';
-import { checkPurge, watchedPurge } from './member-deletes.ts';
 import { checkMoves } from './moves.ts';
 import { DISTANT, FAST, Line, type Network, SLOW, type Speed } from './network.ts';
 import type { App, AppMember, Version } from './options.ts';
@@ -238,7 +237,6 @@ export class World {
         this.#spaceNamed(parts.core.space?.name)?.results.watch(name, role.rules, parts.core.engine);
       return role;
     };
-    const loadPurge = async () => this.#purgeOf(name);
     const authorize: Authorize = ({ user, space }) => {
       const answer = this.#spaceNamed(space)?.rights.get(user);
       return process.sleep(AUTHORIZE_MS).then(() => answer);
@@ -254,26 +252,10 @@ export class World {
       authorize: spaces.size === 0 ? undefined : authorize,
     };
     replacePositions(new Positions(process.random.bytes(8)));
-    const store = await process.run(() => openIn({ ...line.environment, roleWith, loadPurge }, options));
+    const store = await process.run(() => openIn({ ...line.environment, roleWith }, options));
     store.on('error', (error) => this.#scheduler.fail(thrownBy(`The store of ${name}`, error)));
     process.run(() => this.#scripts?.serve(addressOf(index), line));
     return { name, line, process, store, restart: () => this.#startMember(index, key, disk) };
-  }
-
-  #purgeOf(member: string): ReturnType<typeof watchedPurge> {
-    return watchedPurge(({ replica }, paths, write) => {
-      const space = this.#spaceNamed(replica.spaceName);
-      if (space === undefined) return write();
-      const { ledger, results, where } = space;
-      try {
-        checkPurge(member + where, ledger, replica.engine, this.#app.versions[0], paths);
-      } catch (error) {
-        // The purge would catch it, and try again.
-        this.#scheduler.fail(error);
-      }
-      const batch = ledger.record(replica.engine, `the purge of ${member}${where}`, paths, write);
-      if (batch !== undefined) results.writtenOnMember(batch, 'purges by members');
-    });
   }
 
   async #addDevice(owner: string, user: string, drive: Device['drive'], version: number): Promise<void> {

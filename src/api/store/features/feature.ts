@@ -16,6 +16,7 @@ import type { AgreementOperator } from '../../../runtime/coordination/operator.t
 import type { WaitOptions } from '../../../platform/system/waiters.ts';
 import type { SpacesStatus } from '../../types/status.ts';
 import type { FileAccess, TrashAccess } from '../../access/features.ts';
+import type { Catalog } from '../../../core/schema/catalog.ts';
 
 export interface Feature {
   /** False keeps the space from becoming ready. */
@@ -69,7 +70,10 @@ export interface AgreementFeature extends Feature, AgreementCalls {
   readonly operator: AgreementOperator;
 }
 
-export interface TrashFeature extends Feature, TrashAccess {}
+export interface TrashFeature extends Feature, TrashAccess {
+  /** The collections of the member's schema, and those that its program uses. */
+  readonly catalog: Catalog;
+}
 
 /** The features that code outside the store uses. A space lacks those that do not work in it. */
 export interface SpaceFeatures {

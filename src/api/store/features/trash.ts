@@ -1,30 +1,17 @@
 /**
- * Decides when a member looks through its trash in one space. trash-purge.ts does that, and is loaded only once the space has
- * a row in a trash.
- *
- *     idle ──the space starts, a mark arrives, or the program uses a collection──▶ scheduled ──▶ running
- *       ▲                                                                              ▲            │
- *       └───────────────────────────no row is left─────────────────────────────────────┴─next due───┘
- *
- * A *mark* is a value of a row's `~trashed` or `~purged`. A *note* here is the member's local entry for a marked row
- * (src/core/replica/trash/trash-notes.ts). A *run* here is one call of `Purge.run`.
+ * Tells a member's purger the retentions of its schema (src/core/replica/trash/purger.ts), and decides when to look through
+ * the trash of 0.6.0. old-trash.ts does that, and is loaded only once the space has such a row.
  */
-import { keysPrefix } from '../../../../crdts/encoding/path.ts';
-import type { HearsayError } from '../../../../crdts/errors/error.ts';
+import { Catalog } from '../../../core/schema/catalog.ts';
+import { RETENTION_MS } from '../../../core/schema/deleting.ts';
 import type { KnownCollection } from '../../../core/schema/description.ts';
 import { idle, type Timer } from '../../../platform/system/timers.ts';
 import type { LocalSpace } from '../space/local-space.ts';
 import type { TrashFeature } from './feature.ts';
-import type { Purge } from './trash-purge.ts';
+import type { convertOldTrash } from './old-trash.ts';
 
-/** The longest sleep while rows wait. The schema or the wall clock may change meanwhile. */
-const SLEEP_MS_MAX = 3_600_000;
-
-/** The pause after a failure doubles between these. A holder that is off for a week must not keep a space loaded. */
-const RETRY_MS = { min: 1_000, max: 900_000 } as const;
-
-/** The errors of a purge that lacks a holder, or one whose wall clock agrees. */
-const WAITING_CODES: readonly string[] = ['QuorumNotReached', 'NotReady'];
+/** How often the schema is compared with the last one, and the old trash is looked through. Each look reads all its notes. */
+const POLL_MS = { schema: 10_000, oldTrash: 60_000 } as const;
 
 /** Members that are on at different times delay a purge by days, which is no fault. */
 const UNHEARD_MS_MAX = 7 * 86_400_000;
@@ -34,11 +21,11 @@ export const isHolderMissed = ({ replica }: LocalSpace): boolean =>
   Date.now() - (replica.horizon?.heardMs ?? 0) > UNHEARD_MS_MAX;
 
 export interface TrashParts {
-  readonly loadPurge: () => Promise<typeof Purge>;
-  /** Returns the collections of the member's rules, and the published ones. */
+  readonly loadOldTrash: () => Promise<typeof convertOldTrash>;
+  /** Returns the collections of the member's rules, and the published ones. It is the same array until they change. */
   readonly known: () => readonly KnownCollection[];
-  /** The loaded spaces whose purge waits for a holder, each with the wall clock time at which that began. */
-  readonly waiting: Map<LocalSpace, number>;
+  /** The loaded spaces. */
+  readonly spaces: Set<LocalSpace>;
 }
 
 /** Call for each space of a member. */
@@ -51,100 +38,80 @@ class Trash implements TrashFeature {
   readonly #parts: TrashParts;
   /** The collections that this member's program uses, by name. */
   readonly #used = new Map<string, KnownCollection>();
-  /** The names of those that have no trash, but marked rows. */
-  readonly #withoutTrash = new Set<string>();
-  #purge: Purge | undefined;
-  #timer: Timer | undefined;
-  /** Monotonic. Infinite while nothing is scheduled. */
-  #dueMs = Number.POSITIVE_INFINITY;
-  #retryMs: number = RETRY_MS.min;
+  #cached: { readonly known: readonly KnownCollection[]; readonly catalog: Catalog } | undefined;
+  #schemaTimer: Timer | undefined;
+  #oldTrashTimer: Timer | undefined;
   #markCount = 0;
-  #isRunning = false;
+  #isConverting = false;
   #isClosed = false;
 
   constructor(space: LocalSpace, parts: TrashParts) {
     this.#space = space;
     this.#parts = parts;
-    this.#wake();
+    parts.spaces.add(space);
+    space.replica.purger!.retentionOf = (key) => {
+      this.#schemaTimer ??= idle(setInterval(() => this.#lookAtSchema(), POLL_MS.schema));
+      const collection = this.catalog.collectionAt(key);
+      return collection && (collection.trash?.retentionMs ?? RETENTION_MS);
+    };
+    this.#scheduleConversion(0);
+  }
+
+  /** Throws `RecordDamaged`. */
+  get catalog(): Catalog {
+    const known = this.#parts.known();
+    if (this.#cached?.known !== known) {
+      if (this.#cached !== undefined) this.#space.replica.purger!.revisitAll();
+      this.#cached = { known, catalog: new Catalog([...known, ...this.#used.values()], this.#space.replica.spaceName) };
+    }
+    return this.#cached.catalog;
+  }
+
+  #lookAtSchema(): void {
+    try {
+      void this.catalog;
+    } catch {
+      // The store has failed, or a record is corrupt. It reports that itself.
+    }
   }
 
   use(collection: KnownCollection): void {
     this.#used.set(collection.description.name, collection);
-    this.#wake();
-  }
-
-  /** It matters only for the marks of an earlier trash, whose retention must stop. */
-  useWithoutTrash(name: string): void {
-    const hasNotes = this.#isRunning || this.#dueMs !== Number.POSITIVE_INFINITY;
-    if (!hasNotes || this.#isClosed || this.#withoutTrash.has(name)) return;
-    const prefix = keysPrefix(`${name}/`);
-    if (!this.#space.replica.trashNotes!.page(prefix, 1)[0]?.startsWith(prefix)) return;
-    this.#withoutTrash.add(name);
-    this.#wake();
+    this.#cached = undefined;
+    if (this.#schemaTimer !== undefined) this.#space.replica.purger!.revisitAll();
+    this.#scheduleConversion(0);
   }
 
   pathsChanged(): void {
     const { markCount } = this.#space.replica.trashNotes!;
-    if (markCount === this.#markCount) return;
-    this.#markCount = markCount;
-    this.#schedule(this.#purge?.pauseMs ?? 0);
-  }
-
-  /** The member that a purge waits for may have been removed. */
-  membersChanged(): void {
-    if (this.#retryMs > RETRY_MS.min) this.#schedule(RETRY_MS.min);
+    if (markCount !== this.#markCount) this.#scheduleConversion(0);
   }
 
   close(): undefined {
     this.#isClosed = true;
-    clearTimeout(this.#timer);
-    this.#parts.waiting.delete(this.#space);
+    clearInterval(this.#schemaTimer);
+    clearTimeout(this.#oldTrashTimer);
+    this.#parts.spaces.delete(this.#space);
   }
 
-  #wake(): void {
-    if (this.#isClosed) return;
+  #scheduleConversion(delayMs: number): void {
+    if (this.#isClosed || this.#isConverting) return;
     const notes = this.#space.replica.trashNotes!;
-    // The member may have stopped between the end of a purge and the removal of its clock.
-    if (notes.page('', 1).length > 0 || notes.clocks.hasRecords) this.#schedule(this.#purge?.pauseMs ?? 0);
+    this.#markCount = notes.markCount;
+    clearTimeout(this.#oldTrashTimer);
+    if (notes.page('', 1).length > 0) this.#oldTrashTimer = idle(setTimeout(() => void this.#convert(), delayMs));
   }
 
-  /** An earlier time stays. During a run, it applies after that run. */
-  #schedule(delayMs: number): void {
-    this.#dueMs = Math.min(this.#dueMs, performance.now() + delayMs);
-    clearTimeout(this.#timer);
-    if (this.#isRunning || this.#isClosed || this.#dueMs === Number.POSITIVE_INFINITY) return;
-    this.#timer = idle(setTimeout(() => void this.#run(), Math.max(0, this.#dueMs - performance.now())));
-  }
-
-  async #run(): Promise<void> {
-    this.#isRunning = true;
-    this.#dueMs = Number.POSITIVE_INFINITY;
-    const delayMs = await this.#purgeOnce();
-    this.#isRunning = false;
-    this.#schedule(delayMs);
-  }
-
-  /** Returns the time until the next run. */
-  async #purgeOnce(): Promise<number> {
+  async #convert(): Promise<void> {
     const space = this.#space;
-    const { waiting } = this.#parts;
+    this.#isConverting = true;
     try {
-      this.#purge ??= new (await this.#parts.loadPurge())(space);
-      const nextMs = await this.#purge.run([...this.#parts.known(), ...this.#used.values()], this.#withoutTrash);
-      this.#retryMs = RETRY_MS.min;
-      waiting.delete(space);
-      if (nextMs === undefined) return Number.POSITIVE_INFINITY;
-      return Math.min(Math.max(nextMs - Date.now(), this.#purge.pauseMs), SLEEP_MS_MAX);
+      await (await this.#parts.loadOldTrash())(space, this.catalog);
     } catch (cause) {
-      if (this.#isClosed || !WAITING_CODES.includes((cause as HearsayError).code)) waiting.delete(space);
-      else if (!waiting.has(space)) waiting.set(space, Date.now());
-      if (space.isOver || space.node.failure !== undefined) return Number.POSITIVE_INFINITY;
-      const delayMs = this.#retryMs;
-      this.#retryMs = Math.min(2 * delayMs, RETRY_MS.max);
-      const isLasting = delayMs < RETRY_MS.max && this.#retryMs === RETRY_MS.max;
-      const level = waiting.has(space) ? 'info' : 'warn';
-      space.config.logger[isLasting ? level : 'debug']({ cause }, 'cannot purge the trash; retrying');
-      return delayMs;
+      if (this.#isClosed || space.isOver || space.node.failure !== undefined) return;
+      space.config.logger.warn({ cause }, 'cannot convert the trash of 0.6.0; retrying');
     }
+    this.#isConverting = false;
+    this.#scheduleConversion(this.#markCount === space.replica.trashNotes!.markCount ? POLL_MS.oldTrash : 1_000);
   }
 }

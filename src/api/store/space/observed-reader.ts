@@ -5,7 +5,7 @@
 import { Clock, type DotQueue, type Dots } from '../../../../crdts/causality/clock.ts';
 import type { Actor } from '../../../../crdts/causality/dot.ts';
 import { endOfPrefix, type Path } from '../../../../crdts/encoding/path.ts';
-import type { StoredRecord } from '../../../../crdts/records/record.ts';
+import { type StoredRecord, type Entry } from '../../../../crdts/records/record.ts';
 import type { RowRecords } from '../../../../crdts/rows/row-access.ts';
 import { savedIdentity, UNSYNCED_KEY } from '../../../core/cluster/identity.ts';
 import { NODES, pathOfNode, recordOf } from '../../../core/cluster/node-record.ts';
@@ -85,6 +85,18 @@ export class ObservedReader implements ReplicaReader {
 
   rowAt(map: Path): RowRecords | undefined {
     return this.observed.engine.wholeRows?.rowAt(map);
+  }
+
+  uncovered(path: Path, record: Pick<StoredRecord, 'entries' | 'summary'>): readonly Entry[] {
+    return this.observed.engine.marks.coverAt(path)?.show(path, record.entries) ?? record.summary ?? record.entries;
+  }
+
+  markedKeys(prefix: Path): Iterable<Path> {
+    return this.observed.engine.marks.keysUnder(prefix);
+  }
+
+  markedBy(id: string): Iterable<Path> {
+    return this.observed.engine.marks.childrenOf(id);
   }
 
   get mayHaveDeadlines(): boolean {

@@ -40,6 +40,7 @@ import type { HostOwner } from '../../../../crdts/handles/host-owner.ts';
 import { isShortage } from '../../../../crdts/stocks/stock-records.ts';
 import type { SharedSpace, SpaceAccess } from '../../access/contract.ts';
 import { SharedContext } from './shared-space.ts';
+import { showRow } from '../../../../crdts/deletes/cover.ts';
 
 const NO_WRITE_OPTIONS: ResolvedWriteOptions = {};
 
@@ -141,12 +142,13 @@ export class StoreHost implements WritingHost {
 
   rowAt(map: Path): RowRecords | undefined {
     const needsScan = this.#drafting.draft?.touches(map) || this.#shown.hasExpired(map);
-    return this.#counted(needsScan ? undefined : this.#wholeRows?.rowAt(map));
+    const row = needsScan ? undefined : this.#wholeRows?.rowAt(map);
+    return this.#counted(row && showRow(row));
   }
 
   pageOfRows(start: Path, end: Path): RowRecords[] | undefined {
     const page = this.#drafting.draft === null ? this.#wholeRows?.page(start, end) : undefined;
-    return this.#counted(page?.some(({ map }) => this.#shown.hasExpired(map)) ? undefined : page);
+    return this.#counted(page?.some(({ map }) => this.#shown.hasExpired(map)) ? undefined : page?.map(showRow));
   }
 
   get #wholeRows(): Engine['wholeRows'] {

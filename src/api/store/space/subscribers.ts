@@ -6,7 +6,7 @@
  * writes, so its mirror announces each stored key.
  */
 import { Reader } from '../../../../crdts/encoding/bytes.ts';
-import type { Path } from '../../../../crdts/encoding/path.ts';
+import { type Path, keyPrefixOf } from '../../../../crdts/encoding/path.ts';
 import type { Edit, Engine } from '../../../../crdts/engine/engine.ts';
 import {
   isCounterKey,
@@ -18,6 +18,7 @@ import {
 import type { Write } from '../../../runtime/node/write.ts';
 import type { Subscriber } from '../../access/contract.ts';
 import type { KeyHook, Observer, SpaceContext } from './context.ts';
+import { isMarkPath } from '../../../../crdts/deletes/mark-path.ts';
 
 export class Subscribers implements Observer {
   readonly #context: SpaceContext;
@@ -75,9 +76,17 @@ export class Subscribers implements Observer {
     for (const each of this.#all) each.changing(path, isPrefix);
   };
 
+  /** A mark covers other records of its key, and the change of a reference may void it. */
+  #mirrorChanging(path: Path): void {
+    const key = keyPrefixOf(path);
+    const isMarked = isMarkPath(path) || this.#context.observed?.engine.marks.has(path) === true;
+    this.#recordChanging(isMarked ? key : path, isMarked);
+    if (isMarked) this.#recordChanging(path);
+  }
+
   readonly #keyChanging: KeyHook['changing'] = (key, value) => {
     if (key === '') for (const each of this.#all) each.loading();
-    else if (isRecordKey(key)) this.#recordChanging(pathOfRecordKey(key));
+    else if (isRecordKey(key)) this.#mirrorChanging(pathOfRecordKey(key));
     else if (isCounterKey(key)) this.#recordChanging(pathOfCounterKey(key));
     // A pending removal hides all records under its prefix. See src/core/replica/data/pending-removals.ts.
     else if (isRemovalKey(key) && value !== undefined) this.#recordChanging(new Reader(value).byteStringBlob(), true);

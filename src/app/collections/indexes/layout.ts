@@ -166,7 +166,7 @@ export class Layout {
         whole === undefined
           ? replica.read(map + suffix)
           : (whole.records[whole.suffixes.indexOf(suffix)] ?? EMPTY_RECORD);
-      const entries = row.summary ?? row.entries;
+      const entries = replica.uncovered(map + suffix, row);
       isExpiring ||= expiryOf(entries) !== 0;
       return entries;
     };
@@ -229,7 +229,8 @@ function indexOf(definition: Definition, declared: Sorts, number: number): Index
 
 function elementsAt(replica: ReplicaReader, prefix: Path): Value[] | typeof IRREGULAR {
   const elements: Value[] = [];
-  for (const [path, { entries }] of replica.records(prefix, endOfPrefix(prefix))) {
+  for (const [path, record] of replica.records(prefix, endOfPrefix(prefix))) {
+    const entries = replica.uncovered(path, record);
     if (!isPresent(path, entries, 0)) continue;
     if (expiryOf(entries) !== 0 || elements.push(parsePath(path).element as Value) > ELEMENTS_MAX) return IRREGULAR;
   }
@@ -238,7 +239,7 @@ function elementsAt(replica: ReplicaReader, prefix: Path): Value[] | typeof IRRE
 
 function stockAt(replica: ReplicaReader, map: Path): number {
   const scan = (start: Path, end: Path): [Path, readonly Entry[]][] =>
-    Array.from(replica.records(start, end), ([path, row]) => [path, row.summary ?? row.entries]);
+    Array.from(replica.records(start, end), ([path, row]) => [path, replica.uncovered(path, row)]);
   return Number(new Ledger({ scan }, map).amount);
 }
 

@@ -11,7 +11,6 @@ import { isId } from '../../../../crdts/rows/row-layout.ts';
 import { existsIn, type RecordSource } from '../../../core/schema/row-records.ts';
 import { Cursor, type Hub } from '../../live/hub.ts';
 import type { Follow } from '../../live/live.ts';
-import { declareCollection } from '../../live/row-keys.ts';
 import type { Definition } from '../schema/definition.ts';
 import { Leftovers } from '../writing/leftovers.ts';
 import { parentsOf } from '../relations/parents.ts';
@@ -68,7 +67,6 @@ export class Table {
     this.isInTrash = missingFor(definition, (parent, id) => parentsOf(hub).isInTrash(parent, id));
     this.#reader = new RowReader(definition, this.readings, this.isMissing, this.isInTrash);
     this.#leftovers = new Leftovers(hub.source);
-    declareCollection(hub.source, definition.name);
   }
 
   /** Returns the path of a row's map. Throws `PathTooLong`. */

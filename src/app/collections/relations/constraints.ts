@@ -14,6 +14,7 @@ import type { Parts } from '../parts.ts';
 import { isOrphan, type StoredRow } from '../reading/rows.ts';
 import { writtenIn, writtenValues } from './unique-groups.ts';
 import type { Issue } from '../schema/validation.ts';
+import { isCascading, parentIdOf } from '../../../core/schema/row-state.ts';
 
 /** An update of a row that does not exist writes nothing, so it passes. Throws `InvalidRow`. */
 export function checkEdits(parts: Parts, kind: 'insert' | 'update', id: string, edits: readonly FieldEdit[]): void {
@@ -38,13 +39,29 @@ export function checkEdits(parts: Parts, kind: 'insert' | 'update', id: string, 
   if (issues.length > 0 && (kind === 'insert' || parts.table.exists(id))) throw invalidRow(definition, issues);
 }
 
+/** Call inside the batch that restores the row. Throws `InvalidRow`. */
+export function checkReturnedRow(parts: Parts, id: string, isRoot: boolean): void {
+  const { definition, hub, isMissing } = parts.table;
+  const references = isRoot ? definition.references.filter(isCascading) : [];
+  if (references.length + definition.uniqueGroups.length === 0 || !parts.table.exists(id)) return;
+  const issues: Issue[] = references.flatMap((reference) => {
+    const parent = parentIdOf(parentsOf(hub).records, reference, id);
+    return parent !== undefined && isMissing(reference.column, parent) ? noRowIssue(reference, parent) : [];
+  });
+  for (const group of definition.uniqueGroups) {
+    const claimant = claimantOf(parts, group, id, {});
+    if (claimant !== undefined) issues.push(takenIssue(group, group[0]!, claimant.isHidden === true));
+  }
+  if (issues.length > 0) throw invalidRow(definition, issues);
+}
+
 /** Returns another row that has the values. */
 function claimantOf({ table, indexes }: Parts, group: Group, id: string, written: Values): StoredRow | undefined {
   const lookup = indexes.lookupOfGroup(group);
   const isWhole = group.every((name) => Object.hasOwn(written, name));
   const values = isWhole ? written : { ...lookup.valuesOf(id), ...written };
   const others = isClaim(group, values) ? lookup.idsMatching([values]).filter((other) => other !== id) : [];
-  // An orphan and a row in the trash keep their values, because they may return.
+  // An orphan and a row in the trash of 0.6.0 keep their values, because they may return.
   return others
     .flatMap((other) => table.current(other) ?? [])
     .find((stored) => stored.row !== undefined || stored.isHidden === true || isOrphan(stored));

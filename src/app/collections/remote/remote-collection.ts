@@ -17,7 +17,7 @@ import { Positions } from '../../../../crdts/lists/positions.ts';
 import { editOf, type FieldEdit, isId, isRecordEdit, refuseTakes } from '../../../../crdts/rows/row-layout.ts';
 import type { Written } from '../../../api/types/responses.ts';
 import { withOwnSignal } from '../../../platform/system/abort.ts';
-import { checkedIds, checkHasTrash, newestFirst } from '../writing/trash.ts';
+import { checkedIds, newestFirst } from '../writing/trash.ts';
 import { sendInGroups } from '../../../api/text/purge-groups.ts';
 import { hasDependents, notInTrash } from '../../../core/schema/row-changes.ts';
 import type { Definition } from '../schema/definition.ts';
@@ -193,7 +193,6 @@ export class RemoteCollection<F extends Fields> extends Opaque {
 
   /** Returns the rows in the trash, the latest delete first, as `Collection.trashed` does. Throws `InvalidOption`. */
   readonly trashed = async (options?: ListOptions): Promise<readonly TrashedRow<Row<F>>[]> => {
-    checkHasTrash(this.definition);
     const found = await this.#table.trashed(this.#rows, options);
     found.sort(newestFirst);
     return Object.freeze(found) as readonly TrashedRow<Row<F>>[];
@@ -341,7 +340,6 @@ export class RemoteCollection<F extends Fields> extends Opaque {
 
   /** Takes a row out of the trash, as `Collection.restore` does. Throws `NotFound` if it was purged, and `InvalidOption`. */
   readonly restore = async (id: string, options: WriteOptions = {}): Promise<Written> => {
-    checkHasTrash(this.definition);
     try {
       if (canHave(this.definition, id)) return await this.#rows.batch([this.#operation('restore', id)], options);
     } catch (error) {
@@ -353,7 +351,6 @@ export class RemoteCollection<F extends Fields> extends Opaque {
 
   /** Deletes a row of the trash for good, as `Collection.purge` does. It does nothing to any other row. Throws `InvalidOption`. */
   readonly purge = async (id: string, options: WriteOptions = {}): Promise<Written> => {
-    checkHasTrash(this.definition);
     if (!canHave(this.definition, id)) return { dots: [] };
     return this.#purge([id], options);
   };
@@ -366,7 +363,6 @@ export class RemoteCollection<F extends Fields> extends Opaque {
     ids: readonly string[],
     options: Omit<WriteOptions, 'operationId'> = {},
   ): Promise<Written[]> => {
-    checkHasTrash(this.definition);
     const possible = checkedIds(ids).filter((id) => canHave(this.definition, id));
     const shared = snapshotOfOptions(options);
     return sendInGroups(possible, (group) => this.#purge(group, shared));

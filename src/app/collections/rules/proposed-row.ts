@@ -10,14 +10,15 @@ import { hasOutlivedDelete } from '../../../../crdts/rows/seed-marker.ts';
 import { stockRecordAt } from '../../../../crdts/stocks/stock-path.ts';
 import { byPrecedence, decodeValue } from '../../../../crdts/types/register.ts';
 import type { SpaceReader, PathEntries } from '../../../core/replica/rules/validation/reader.ts';
-import type { Change, RestoreOf } from '../../../core/replica/rules/validation/rule.ts';
+import type { Change, Marking } from '../../../core/replica/rules/validation/rule.ts';
 import { hasHappenedIn } from '../../../core/replica/stock/stock-validation.ts';
-import { existsIn, mapAt } from '../../../core/schema/row-records.ts';
+import { existsIn, mapAt, existsAt } from '../../../core/schema/row-records.ts';
 import type { Column, Definition } from '../schema/definition.ts';
 import { recordsOf } from './read-rows.ts';
 import { rowOfRecords } from '../reading/row-records.ts';
 import { type AnyRow, RowReader, STORED_AS_REGISTER, type StoredRow } from '../reading/rows.ts';
 import type { Issue } from '../schema/validation.ts';
+import { isMarkPath } from '../../../../crdts/deletes/mark-path.ts';
 
 /** A stored row. A field that is invalid has its default, or is undefined. */
 export interface RowState {
@@ -62,9 +63,10 @@ export class ProposedRow {
   /** The argument of `definition.under`, or ''. */
   readonly prefix: string;
   readonly id: string;
-  readonly changes: Change[] = [];
+  changes: Change[] = [];
   readonly #decoder: RowDecoder;
-  readonly #reader: SpaceReader;
+  readonly #shown: SpaceReader;
+  #chosen: SpaceReader | undefined;
   readonly #key: string;
   readonly #map: Path;
   #before: RowState | null | undefined;
@@ -74,9 +76,29 @@ export class ProposedRow {
     this.prefix = prefix;
     this.id = id;
     this.#decoder = decoder;
-    this.#reader = reader;
+    this.#shown = reader;
     this.#key = `${prefix}${decoder.definition.name}/${id}`;
     this.#map = mapAt(this.#key);
+  }
+
+  get key(): string {
+    return this.#key;
+  }
+
+  /** A deleted row is read as a restore would show it, unless the batch inserts or restores it. So its edits can be validated. */
+  get #reader(): SpaceReader {
+    const isWritten = (): boolean => this.idChange !== undefined && !isRemoval(this.idChange);
+    return (this.#chosen ??= this.#existsIn(this.#shown) || isWritten() ? this.#shown : this.#shown.withTrash);
+  }
+
+  /** Whether the row is shown before the batch. */
+  get wasShown(): boolean {
+    return this.#existsIn(this.#shown);
+  }
+
+  /** What the batch does to the marks of the row's own key. */
+  get marking(): Marking | undefined {
+    return this.changes.find(({ path, marking }) => marking !== undefined && path.startsWith(this.#map))?.marking;
   }
 
   /** The collection under the row's prefix. */
@@ -109,25 +131,12 @@ export class ProposedRow {
 
   /** See `RowUpdate.changed`. */
   get changed(): string[] {
-    return this.#namesOf(this.changes);
+    return this.namesOf(this.changes);
   }
 
-  /**
-   * Returns undefined unless the batch restores the row, or only keys that were deleted with it. `others` names what it
-   * writes under the row besides.
-   */
-  restoreBy(restoreOf: RestoreOf): { isExact: boolean; others: string[] } | undefined {
-    const restores = this.changes.flatMap(({ path }) => restoreOf(path, this.#map) ?? []);
-    const others = this.changes.filter(({ path }) => restoreOf(path, this.#map) === undefined);
-    if (restores.length === 0 || others.some(({ path }) => path.startsWith(this.#map))) return undefined;
-    return { isExact: restores.every(({ isExact }) => isExact), others: this.#namesOf(others) };
-  }
-
-  #namesOf(changes: readonly Change[]): string[] {
-    const marks = (this.definition.trash ? [EDITED_SUFFIX, TRASHED_SUFFIX] : [EDITED_SUFFIX]).map(
-      (each) => this.#map + each,
-    );
-    const paths = changes.map(({ path }) => path).filter((path) => !marks.includes(path));
+  namesOf(changes: readonly Change[]): string[] {
+    const marks = [EDITED_SUFFIX, TRASHED_SUFFIX].map((each) => this.#map + each);
+    const paths = changes.map(({ path }) => path).filter((path) => !marks.includes(path) && !isMarkPath(path));
     return [...new Set(paths.map((path) => this.#nameOf(path)))];
   }
 
@@ -219,7 +228,7 @@ export function proposedRows(
     for (const [depth, at] of rowStartsIn(key, name, isUnderAnyPrefix).entries()) {
       const [prefix, id = ''] = [key.slice(0, at), key.slice(at + name.length).split('/', 1)[0]];
       const row = rows.get(prefix + name + id) ?? new ProposedRow(decoder, reader, prefix, id);
-      if (depth > 0 && row.before === null) continue;
+      if (depth > 0 && !row.wasShown && !existsAt(reader.withTrash.recordHost, row.key)) continue;
       rows.set(prefix + name + id, row);
       row.changes.push(change);
     }
@@ -236,9 +245,11 @@ function rowStartsIn(key: string, name: string, isUnderAnyPrefix: boolean): numb
   return starts;
 }
 
-/** True if the change stores no value. Removing an element or flag in which off wins stores an *off*. */
-export const isRemoval = ({ path, after, added }: Change): boolean =>
-  ofKind(added, 'live').length === 0 || (typeOf(path).endsWith('wins') && !isPresent(path, after, 0));
+/** True if the change stores no value. Removing an element or flag in which off wins stores an *off*. A mark is no value. */
+export const isRemoval = ({ path, after, added, marking }: Change): boolean =>
+  marking !== undefined ||
+  ofKind(added, 'live').length === 0 ||
+  (typeOf(path).endsWith('wins') && !isPresent(path, after, 0));
 
 function keepsValue({ path, before, after }: Change): boolean {
   if (typeOf(path) === 'counter' || stockRecordAt(path) !== null || documentsAt(path) !== null) return false;

@@ -73,7 +73,10 @@ export function readRows<F extends Fields>(
   if (reader?.judging !== undefined) checkReader(reader);
   if (reader?.recordHost === undefined || !isDefinition(definition))
     throw new HearsayError('InvalidOption', "readRows() takes a rule's reader and the result of defineCollection().");
-  const rows = validatedRows(reader, definition, options?.includesTrash === true ? 'restorable' : 'shown');
+  const rows =
+    options?.includesTrash === true
+      ? validatedRows(reader.withTrash, definition, 'restorable')
+      : validatedRows(reader, definition, 'shown');
   const matching = (where: RowFilter<F>): Iterable<Row<F>> =>
     (typeof where === 'function'
       ? rows.matching([], where as (row: AnyRow) => boolean)
@@ -145,6 +148,8 @@ class ValidatedRows {
 
   constructor(reader: SpaceReader, definition: Definition, shows: Shows) {
     this.#reader = reader;
+    // Deleted rows are in no index.
+    if (shows === 'restorable') this.#indexed = null;
     this.#definition = definition;
     this.#prefix = keysPrefix(`${definition.name}/`);
     const isAbsent = shows === 'shown' ? isMissing : isErased;

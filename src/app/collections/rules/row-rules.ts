@@ -4,20 +4,22 @@
  *
  *     the row exists    before   after   asked
  *                       no       yes     insert
- *                       yes      yes     update; also insert if `id` is written again, and delete if it is removed
+ *                       yes      yes     update; also insert if `id` is written again
  *                       yes      no      delete
  *                       no       no      nothing: a removal or a take is allowed, and a value is refused
  *
- * The last line lets any device remove leftovers (leftovers.ts). It refuses an edit that was concurrent with a delete,
+ * A delete, a restore and a purge change the row's marks, and the member says which it is (delete-rules.ts). An edit that has met a
+ * delete is validated against the row in the trash. A removal of `id` without a mark is the erasing delete of 0.6.0. It is refused,
+ * because its undo would have to insert other users' rows.
+ *
+ * The last line lets any device remove leftovers (leftovers.ts). It refuses an edit that was concurrent with a purge,
  * because no function could validate its values, and they would become part of the next row with that id. A second `id`
  * outlives a concurrent delete, which is why writing it needs the right to insert.
  *
  * `update` is not asked about a write of `id` that leaves every value as it is. Two users have then inserted the same row, or one
  * of them takes that back.
  *
- * `restore` is asked first about a row that returns (src/core/replica/rules/validation/restores.ts). It can only allow more.
- *
- * relation-rules.ts adds what references and unique fields need, trash-rules.ts what a trash does, and seed-rules.ts what seeds do.
+ * relation-rules.ts adds what references and unique fields need, trash-rules.ts what the trash of 0.6.0 does, and seed-rules.ts what seeds do.
  *
  * Known limit: a member validates against its own copy. Batches that two members accept at the same time are both kept.
  */
@@ -33,18 +35,23 @@ import {
   type ProposedBatch,
   type Question,
   numberedRule,
+  type Marking,
 } from '../../../core/replica/rules/validation/rule.ts';
 import { type Column, type Definition, isDefinition } from '../schema/definition.ts';
 import type { Fields, Row } from '../schema/fields.ts';
 import { keepIndexes } from '../indexes/member-indexes.ts';
 import { describeCollection } from '../schema-description/describe.ts';
 import { isRemoval, type ProposedRow, proposedRows, RowDecoder, type RowState } from './proposed-row.ts';
-import { checkNotMoved, checkParents, checkUnique, discardsWithRestore, followsParent } from './relation-rules.ts';
+import { checkParents, checkUnique, isLostOrphan } from './relation-rules.ts';
 import { acceptsLateSeed } from './seed-rules.ts';
 import { checkPurge, isTrashRemains, onlyMarks, trashActionsOf } from './trash-rules.ts';
-import { PURGED_REASON } from '../relations/relations.ts';
+import { PURGED_REASON, snapshotOf } from '../relations/relations.ts';
 import { describe, type Issue } from '../schema/validation.ts';
 import { NO_ROW_REASON } from '../../../core/cluster/notices.ts';
+import { actionsOf, withoutFollowers } from './delete-rules.ts';
+import { existsAt } from '../../../core/schema/row-records.ts';
+import { isTrashed } from '../../../core/schema/row-state.ts';
+import { nameAt } from '../../../../crdts/encoding/path.ts';
 
 export interface RowRequest {
   /** The user that the writer's token names, or null. */
@@ -68,18 +75,15 @@ export interface RowInsert<F extends Fields> extends RowRequest {
 }
 
 export interface RowRestore<F extends Fields> extends RowInsert<F> {
-  /** False if the row differs from what the member had before the delete. That needs `allowsInexactRestores`. */
+  /** Always true: a restore copies nothing. */
   readonly isExact: boolean;
 }
 
 export interface RowDelete<F extends Fields> extends RowRequest {
   /** If the stored row does not fit the schema, an invalid field has its default, or is undefined. */
   readonly before: Row<F>;
-  /**
-   * Only for a collection with a trash: the row goes to the trash, leaves it, or is removed for good. That is a purge, the
-   * undo of an insert, or the delete of its key.
-   */
-  readonly action?: 'trash' | 'restore' | 'erase';
+  /** The row is deleted, restored, or purged. */
+  readonly action: 'trash' | 'restore' | 'erase';
 }
 
 export interface RowUpdate<F extends Fields> extends RowInsert<F>, Omit<RowDelete<F>, 'action'> {
@@ -104,8 +108,8 @@ export interface RowRules<F extends Fields> {
   readonly update?: ((request: RowUpdate<F>) => boolean | string) | undefined;
   readonly delete?: ((request: RowDelete<F>) => boolean | string) | undefined;
   /**
-   * Asked if the user brings back a row that they have deleted, or its documents and files. Unless it allows that, the
-   * other functions decide.
+   * Asked about a restore that `delete` allows. Without it, the restore of another device's delete also needs `insert`, unless
+   * the collection has the option `trash`.
    */
   readonly restore?: ((request: RowRestore<F>) => boolean | string) | undefined;
 }
@@ -113,14 +117,13 @@ export interface RowRules<F extends Fields> {
 export interface RowRulesOptions {
   /** Also validates the rows of `definition.under(prefix)`, for every prefix that ends with a slash. Default: true. */
   readonly isUnderAnyPrefix?: boolean | undefined;
-  /**
-   * Also asks `restore` about a row that returns without an edit that had met its delete. A device can use that to take
-   * back other users' edits. Default: false.
-   */
+  /** It has no effect: a restore copies nothing. */
   readonly allowsInexactRestores?: boolean | undefined;
 }
 
 const PARTICIPLES = { insert: 'inserted', update: 'changed', delete: 'deleted', restore: 'restored' } as const;
+const ERASES = 'This version of the app erases a row instead of deleting it. Update the app, and delete the row again.';
+
 const NO_CLAIMS: AppClaims = Object.freeze({});
 
 /**
@@ -136,7 +139,7 @@ const NO_CLAIMS: AppClaims = Object.freeze({});
 export function rowRules<F extends Fields>(
   definition: Definition<F>,
   rules: RowRules<F>,
-  { isUnderAnyPrefix = true, allowsInexactRestores = false }: RowRulesOptions = {},
+  { isUnderAnyPrefix = true }: RowRulesOptions = {},
 ): BatchRule {
   if (!isDefinition(definition) || typeof rules !== 'object' || rules === null)
     throw new HearsayError('InvalidOption', 'rowRules() takes a definition and { insert, update, delete }.');
@@ -148,13 +151,12 @@ export function rowRules<F extends Fields>(
       );
   const decoder = new RowDecoder(definition);
   return numberedRule<BatchRule>({
-    needsRestores: rules.restore !== undefined || definition.references.length > 0,
     definitions: [definition],
     keepIndexes,
     describeCollections: () => [describeCollection(definition, { isUnderAnyPrefix, hasRowRules: true })],
     questionsAbout(batch) {
       const rows = proposedRows(decoder, batch.changes, batch.reader, isUnderAnyPrefix);
-      return new RowChecker(definition, rules as RowRules<Fields>, batch, allowsInexactRestores).questions(rows);
+      return new RowChecker(definition, rules as RowRules<Fields>, batch).questions(rows);
     },
   });
 }
@@ -164,13 +166,11 @@ class RowChecker {
   readonly #definition: Definition;
   readonly #rules: RowRules<Fields>;
   readonly #batch: ProposedBatch;
-  readonly #allowsInexactRestores: boolean;
 
-  constructor(definition: Definition, rules: RowRules<Fields>, batch: ProposedBatch, allowsInexactRestores: boolean) {
+  constructor(definition: Definition, rules: RowRules<Fields>, batch: ProposedBatch) {
     this.#definition = definition;
     this.#rules = rules;
     this.#batch = batch;
-    this.#allowsInexactRestores = allowsInexactRestores;
   }
 
   /**
@@ -181,6 +181,10 @@ class RowChecker {
     const placedPrefixes = new Set<string>();
     const carried = new Map<string, ProposedRow[]>();
     for (const row of rows) {
+      row.changes = withoutFollowers(row.key, row.changes, () =>
+        existsAt(this.#batch.reader.after.recordHost, row.key),
+      );
+      if (row.changes.length === 0) continue;
       if (this.#definition.isOrdered && row.isCarriedAlong(this.#batch.isOwn)) {
         addToGroup(carried, row.prefix, row);
         continue;
@@ -203,13 +207,15 @@ class RowChecker {
 
   #checkOrDiscard(row: ProposedRow): unknown {
     if (acceptsLateSeed(row, this.#batch, (after) => this.#ask('insert', row, { after }) === true)) return true;
-    const answer = this.#check(row);
-    return (isRefusal(answer) && discardsWithRestore(row, this.#batch)) || answer;
+    return this.#check(row);
   }
 
   #check(row: ProposedRow): unknown {
     const { name } = this.#definition;
-    const { before, existsAfter, idChange } = row;
+    const { before, existsAfter, idChange, marking } = row;
+    if (marking !== undefined && marking.actions.length + marking.follows.length > 0)
+      return this.#checkMarking(row, marking);
+    if (row.changes.every((change) => change.marking !== undefined)) return true;
     if (writesToNoRow(row)) {
       if (trashActionsOf(row).includes('restore')) return PURGED_REASON;
       const reason = `${name} ${NO_ROW_REASON}`;
@@ -221,12 +227,12 @@ class RowChecker {
     }
     // When the value expired, the row would change without any rule being asked.
     if (row.hasTtl) return `The rows of ${name} cannot have a time to live.`;
-    if (followsParent(row, this.#batch, this.#allowsInexactRestores)) return true;
+    if (!existsAfter && row.changes.every(isRemoval) && isLostOrphan(row, this.#batch)) return true;
     const asPurge = checkPurge(row, this.#batch);
     if (asPurge !== true) return asPurge;
     if (before !== null && idChange !== undefined && isRemoval(idChange)) {
-      const asCascade = checkNotMoved(row, this.#batch);
-      const answer = asCascade === true ? this.#askDelete(row, before, 'erase') : asCascade;
+      if (!isTrashed(snapshotOf(this.#batch.reader.recordHost), row.definition, row.id)) return ERASES;
+      const answer = this.#askDelete(row, before, 'erase');
       if (answer !== true) return answer;
     }
     const actions = before !== null && existsAfter ? trashActionsOf(row) : [];
@@ -242,8 +248,41 @@ class RowChecker {
     return true;
   }
 
-  #askDelete(row: ProposedRow, before: RowState, action: NonNullable<RowDelete<Fields>['action']>): unknown {
-    return this.#ask('delete', row, { before: before.row, ...(this.#definition.trash && { action }) });
+  /** Its other changes are only the effect of the marks, and what a restore or a purge writes beside them. */
+  #checkMarking(row: ProposedRow, marking: Marking): unknown {
+    const actions = actionsOf(row, marking, this.#batch);
+    const [after] = row.existsAfter ? row.outcomes() : [];
+    const state = row.before ?? after;
+    if (marking.isTooLate || (state === undefined && actions.includes('restore'))) return PURGED_REASON;
+    // Without a row, the marks hide only leftovers.
+    if (state === undefined) return true;
+    for (const action of actions) {
+      const answer = (action === 'trash' && isLostOrphan(row, this.#batch)) || this.#askDelete(row, state, action);
+      if (answer !== true) return answer;
+    }
+    const asRestore = !actions.includes('restore') || this.#askRestore(row, state, marking);
+    if (asRestore !== true) return asRestore;
+    const others = row.changes.filter(({ path }) => nameAt(path, 0) !== row.key);
+    const goWithRow = !row.existsAfter && others.every(isRemoval);
+    const asUpdate =
+      others.length === 0 ||
+      goWithRow ||
+      this.#ask('update', row, { before: state.row, after: state.row, changed: row.namesOf(others) });
+    if (asUpdate !== true) return asUpdate;
+    const isShown = existsAt(this.#batch.reader.after.recordHost, row.key);
+    return !isShown || after === undefined || checkUnique(row, after.row, this.#batch);
+  }
+
+  /** Otherwise a user could bring back the post that a moderator has deleted, even if they may not post any more. */
+  #askRestore(row: ProposedRow, { row: after }: RowState, { undone }: Marking): unknown {
+    if (this.#rules.restore !== undefined) return this.#ask('restore', row, { after, isExact: true });
+    return (
+      this.#definition.trash !== undefined || undone.every(this.#batch.isOwn) || this.#ask('insert', row, { after })
+    );
+  }
+
+  #askDelete(row: ProposedRow, before: RowState, action: RowDelete<Fields>['action']): unknown {
+    return this.#ask('delete', row, { before: before.row, action });
   }
 
   #checkOutcome(row: ProposedRow, after: RowState): unknown {
@@ -252,21 +291,9 @@ class RowChecker {
     if (issues.length > 0) return `Invalid row for ${this.#definition.name}: ${describe(issues)}.`;
     const asChild = checkParents(row, after.row, this.#batch);
     if (asChild !== true) return asChild;
-    const asRestore = this.#checkRestore(row, after);
-    const answer = isRefusal(asRestore) ? this.#checkWrite(row, after) : asRestore;
-    if (isRefusal(answer)) return asRestore || answer;
+    const answer = this.#checkWrite(row, after);
     // This comes last, so that only a permitted write learns which values are taken.
     return answer === true ? checkUnique(row, after.row, this.#batch) : answer;
-  }
-
-  /** Returns false if it is no restore. Other writes under the row are validated as if they came in the next batch. */
-  #checkRestore(row: ProposedRow, { row: after }: RowState): unknown {
-    const { restoreOf } = this.#batch;
-    const restore = this.#rules.restore && restoreOf && row.restoreBy(restoreOf);
-    if (restore === undefined || !(restore.isExact || this.#allowsInexactRestores)) return false;
-    const answer = this.#ask('restore', row, { after, isExact: restore.isExact });
-    if (answer !== true || restore.others.length === 0) return answer;
-    return this.#ask('update', row, { before: after, after, changed: restore.others });
   }
 
   #checkWrite(row: ProposedRow, after: RowState): unknown {

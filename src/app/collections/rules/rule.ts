@@ -39,6 +39,8 @@ export function schemaRule(
     const slash = write.key.lastIndexOf('/');
     const collection = write.key.slice(0, Math.max(0, slash));
     if (collection !== name && !(isUnderAnyPrefix && collection.endsWith(`/${name}`))) return true;
+    // A value that the schema has come to reject must not keep its row in the trash.
+    if (write.isReturning) return true;
     if (write.newValue === undefined && write.type !== 'document' && !write.type.endsWith('wins')) return true;
     const issues = issuesOf(definition, write.key.slice(slash + 1), write, isStrict);
     return issues.length === 0 || `Invalid row for ${name}: ${describe(issues)}.`;
@@ -65,8 +67,11 @@ function issuesOf(
   if (field === EDITED) return unless(type === 'flag', 'expected a flag');
   if (field === ORDER) return unless(typeof newValue === 'string' && isPosition(newValue), 'expected a position');
   if (field === PURGED && trash !== undefined) return unless(type === 'flag', 'expected a flag');
-  if (field === TRASHED && trash !== undefined)
-    return unless(type === 'register' && (newValue === false || Number.isFinite(newValue)), 'expected a time or false');
+  if (field === TRASHED)
+    return unless(
+      type === 'register' && (newValue === false || (trash !== undefined && Number.isFinite(newValue))),
+      'expected a time or false',
+    );
   const column = [...columns.values()].find((each) => each.storedName === field && each.type === type);
   if (column === undefined) {
     const isOfOtherVersion = !field.startsWith('~') && ['register', 'counter', 'stock', 'set'].includes(type);

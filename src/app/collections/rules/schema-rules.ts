@@ -185,8 +185,9 @@ class SchemaChecker implements BatchRule {
     const key = nameAt(change.path, 0);
     const kind = this.#keysAt(key)?.kind ?? this.#rowKeyAt(key)?.kind;
     if (kind === undefined) return `The schema has no entry for the key ${JSON.stringify(key)}.`;
-    if (isRemoval(change) || (kind === 'undeclared' && this.#isSeedMarker(change))) return true;
-    if (kind === 'undeclared' && batch.restoreOf?.(change.path)?.isExact !== true)
+    if (isRemoval(change) || change.undone !== undefined || (kind === 'undeclared' && this.#isSeedMarker(change)))
+      return true;
+    if (kind === 'undeclared')
       return `The collection declares no document or files for the key ${JSON.stringify(key)}.`;
     if (kind === 'document' && !isOfDocument(change)) return `The key ${JSON.stringify(key)} takes only a document.`;
     if (kind === 'files' && !isOfFile(change, batch)) return `The key ${JSON.stringify(key)} takes only a file.`;

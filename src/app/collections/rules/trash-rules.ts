@@ -1,6 +1,5 @@
 /**
- * What a trash adds to the rules of a row (row-rules.ts). The function `delete` validates each change of the mark, so whoever may
- * delete a row may also restore it. Its `action` tells the two apart, and both from a purge.
+ * The rules for the trash of 0.6.0 (row-rules.ts), which devices of that release still write. Today's restore writes `~trashed` too.
  *
  * A row's *mark* is its register `~trashed`: the time of the delete, or false after a restore
  * (src/core/schema/row-changes.ts). A purge replaces the row with the *flag* `~purged` until its children are
@@ -32,8 +31,8 @@ const writesMark = ({ added }: Change): boolean => hasMark(added);
 
 /** Returns what the batch does to the mark of a row. A batch that writes two values does both. */
 export function trashActionsOf(row: ProposedRow): ('trash' | 'restore')[] {
-  const change = row.definition.trash && changeAt(row, TRASHED_SUFFIX);
-  if (change === undefined) return [];
+  const change = changeAt(row, TRASHED_SUFFIX);
+  if (change === undefined || (row.definition.trash === undefined && writesMark(change))) return [];
   if (!writesMark(change)) return ['restore'];
   return ofKind(change.added, 'live').every(({ body }) => isTrashMark(decodeValue(body)))
     ? ['trash']
@@ -42,7 +41,11 @@ export function trashActionsOf(row: ProposedRow): ('trash' | 'restore')[] {
 
 /** True if the batch writes nothing of the row but its mark. */
 export const onlyMarks = (row: ProposedRow): boolean =>
-  row.changes.every((change) => [TRASHED_SUFFIX, EDITED_SUFFIX].some((suffix) => changeAt(row, suffix) === change));
+  row.changes.every(
+    (change) =>
+      change.marking !== undefined ||
+      [TRASHED_SUFFIX, EDITED_SUFFIX].some((suffix) => changeAt(row, suffix) === change),
+  );
 
 /**
  * True for a change that a row without `id` may get although it stores a value: the flag of a purge, and a move to the trash that

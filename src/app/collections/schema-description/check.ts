@@ -6,8 +6,6 @@ import { HearsayError, hasCode } from '../../../../crdts/errors/error.ts';
 import { Catalog, type DescribedCollection } from '../../../core/schema/catalog.ts';
 import type { CollectionDescription, KnownCollection } from '../../../core/schema/description.ts';
 import { hasId, hasTrashMark } from '../remote/remote-parents.ts';
-import { erasingWarnings } from '../schema/erasing-delete.ts';
-import { definitionsIn, isSchema } from '../schema/schema.ts';
 import { type Difference, differencesOf, removalOf } from './differences.ts';
 import { Prober } from './probes.ts';
 import { describeAll, readSchema, type SchemaInput } from './publish.ts';
@@ -57,9 +55,7 @@ export async function checkSchema(
   );
   await comparison.read(client.rows, undefined);
   for await (const space of spacesOf(client, options.signal)) await comparison.read(client.space(space).rows, space);
-  const warnings = erasingWarnings([schema].flat().flatMap((each) => (isSchema(each) ? definitionsIn(each) : each)));
-  const check = { isPublished: published.length > 0, rowCount: comparison.rowCount, changes: comparison.changes() };
-  return warnings.length === 0 ? check : { ...check, warnings };
+  return { isPublished: published.length > 0, rowCount: comparison.rowCount, changes: comparison.changes() };
 }
 
 /** `isUnderAnyPrefix` is an option of the rules, which are assumed to stay. */

@@ -6,8 +6,9 @@
  *     id        a register. The row exists while it is set. Only `insert` writes it, so a delete beats an edit
  *     ~edited   a flag that each update enables. Without `id`, it proves that the other fields are leftovers
  *     ~order    a register with the row's position in the manual order (crdts/lists/positions.ts)
- *     ~trashed  a register with the time of the delete while the row is in the trash, and false after a restore
- *     ~purged   a flag that stays in place of a purged row until members have removed its children
+ *     ~d        a register with the marks of the row's deletes, which hide what they have seen (crdts/deletes/mark.ts)
+ *     ~trashed  a register that a restore sets to false. In the trash of 0.6.0, it has the time of the delete
+ *     ~purged   a flag that 0.6.0 leaves in place of a purged row, until members have removed its children
  *
  * `~edited` sorts after `id`, so an import that is cut into batches never shows it first.
  *
@@ -66,8 +67,7 @@ export interface DefinitionOptions<F extends Fields = Record<never, never>> {
   /** The text field that names a row to users. A leaf keeps it for the rows that it writes, so that `explainRow` can name a deleted one. */
   readonly title?: (keyof F & string) | undefined;
   /**
-   * With a trash, `delete` only hides a row and its children, and `restore` brings them back. With false, it erases them. So it
-   * does by default, with a warning in development if rows have children, documents, files or a stock.
+   * How long `restore` can bring back a deleted row. Default: 30 days, also with false.
    */
   readonly trash?: TrashOptions | false | undefined;
 }
@@ -202,12 +202,6 @@ export class Definition<F extends Fields = Fields> extends Opaque {
       ({ child, column }) => child.under(origin.prefix).references.find((each) => each.column.name === column.name)!,
     );
     return [...this.#referrers.values(), ...(moved ?? [])];
-  }
-
-  /** Internal: the definition without any prefix, if it has neither a trash nor `trash: false`. */
-  get withoutChoiceOfTrash(): Definition | undefined {
-    if (this.#options.trash !== undefined) return undefined;
-    return this.#origin?.base.withoutChoiceOfTrash ?? (this as unknown as Definition);
   }
 
   #withImplied(declared: readonly Sorts[]): Sorts[] {

@@ -1,69 +1,154 @@
 /**
- * Deletes a row, with what belongs to it. src/core/schema/cascade.ts plans that, and row-changes.ts beside it has
- * the edits. This file adds what a leaf needs.
+ * Deletes and restores the rows of a store's collection. src/core/schema/cascade.ts finds the children, and deleting.ts beside it
+ * has the edits.
  *
- * On a leaf, a member may yet refuse this device's earlier removal of a tag or an optional value, and would then put
- * that value back into the deleted row. So the delete repeats those removals, and rules validate them with it.
- * It also depends on the device's earlier moves out of the row, and on those of the children that it erases (unsent-moves.ts).
- *
- * A *move* gives a row another parent, by changing a cascading reference. A *leftover* is a field that remains when an
- * edit is concurrent with the delete of its row (leftovers.ts).
+ * On a leaf, a delete depends on the device's earlier moves out of the row (unsent-moves.ts). A *move* gives a row another
+ * parent, by changing a cascading reference.
  */
 import type { Dot } from '../../../../crdts/causality/dot.ts';
-import { removalsUnder, SLICE_RECORDS } from '../../../../crdts/handles/host.ts';
-import { endOfPrefix, type Path, typeOf } from '../../../../crdts/encoding/path.ts';
-import { type Entry, ofKind } from '../../../../crdts/records/record.ts';
-import { EDITED_SUFFIX, ID_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
-import { writeTombstone } from '../../../../crdts/types/register.ts';
-import { eraseCascade, eraseMap, type Eraser, hasDependents } from '../../../core/schema/row-changes.ts';
-import { isBelow, isCascading } from '../../../core/schema/row-state.ts';
-import { BATCH_OPERATIONS_MAX } from '../../../runtime/node/limits.ts';
-import type { Write } from '../../../runtime/node/write.ts';
-import type { Hub } from '../../live/hub.ts';
-import { parentsOf } from '../relations/parents.ts';
-import { type Parts, partsOf } from '../parts.ts';
-import { cascadeFrom, dependentsOf } from '../relations/relations.ts';
+import type { Deletion } from '../../../../crdts/deletes/mark.ts';
+import { isMarkPath } from '../../../../crdts/deletes/mark-path.ts';
+import { keyPrefix, keyPrefixOf, nameAt, type Path, keysPrefix } from '../../../../crdts/encoding/path.ts';
+import type { Edit } from '../../../../crdts/records/records.ts';
 import type { SpaceAccess } from '../../../api/access/contract.ts';
-import { unclaimedIn } from '../../local/unclaimed.ts';
-import { isProvisional } from '../../../../crdts/causality/provisional.ts';
+import {
+  coverIn,
+  type DeleteSource,
+  editsOfDelete,
+  editsOfRestore,
+  RETENTION_MS,
+  slicesOf,
+} from '../../../core/schema/deleting.ts';
+import { existsAt } from '../../../core/schema/row-records.ts';
+import {
+  cascadingParentsOf,
+  isBelow,
+  isCascading,
+  isMissing,
+  isTrashed,
+  nothingKnown,
+  placeOf,
+  rowsIn,
+} from '../../../core/schema/row-state.ts';
+import { newId } from '../../../platform/system/row-ids.ts';
+import type { Write } from '../../../runtime/node/write.ts';
+import { deleterAt } from '../../live/row-keys.ts';
+import type { Source } from '../../live/source.ts';
+import { unrecorded } from '../../live/unrecorded.ts';
+import { type Parts, partsOf } from '../parts.ts';
+import { parentsOf } from '../relations/parents.ts';
+import { cascadeFrom } from '../relations/relations.ts';
+import { rightsOf } from '../../live/rights.ts';
 
-/** Also deletes the row's documents, files and cascading children, and clears the other references to them all. */
-export function deleteRow(host: SpaceAccess, parts: Parts, id: string): Write {
-  const { definition, hub } = parts.table;
-  if (!hasDependents(dependentsOf(definition))) return eraseMap(eraserOf(host, hub), parts.table.pathOf(id));
-  return host.batch(() => {
-    const { searches, deleted, cleared, size } = cascadeFrom(definition, id, parts.table.exists(id) ? 'rows' : 'none');
-    for (const { referrer, parentIds, add } of searches) {
-      for (const child of partsOf(hub, referrer.child).indexes.lookupOf(referrer.column).idsWith(parentIds))
-        add(child, parentIds[0]!);
-      // The batch is refused for its size, so the rest does not matter.
-      if (size() > BATCH_OPERATIONS_MAX) break;
-    }
-    const rows = [...deleted.values()];
-    // If a child's move is refused, the child may never have belonged to the row, and an undo of the delete would be refused too.
-    const dependsOn = [
-      ...movesOutOf(parts, id),
-      ...rows.slice(1).flatMap((row) => partsOf(hub, row.collection).moves.of(row.id)),
-    ];
-    eraseCascade(eraserOf(host, hub, new Map([[parts.table.pathOf(id), dependsOn]])), deleted, cleared());
-  });
+export function deleteSourceOf(source: Source): DeleteSource {
+  const { access, shared } = source;
+  return {
+    entries: (path) => access.entries(path),
+    scan: (start, end, reverse) => access.scan(start, end, reverse),
+    nowMs: () => access.nowMs(),
+    wholeCounter: (path) => shared.replica?.read(path).entries ?? [],
+    markedBy(id) {
+      // The replica has not indexed the marks of a running batch, or of a follower tab's unanswered writes.
+      const unapplied = [...(source.touched ?? []), ...(access.unapplied ?? []).map(({ path }) => path)];
+      return [...(shared.replica?.markedBy(id) ?? []), ...unapplied.filter(isMarkPath).map(keyPrefixOf)];
+    },
+  };
 }
 
-/** `dependencies` has the events that the removal of a row depends on, by the path of its map. */
-export const eraserOf = (
+/** Returns the edits that delete a row with its documents, files and cascading children, and clear the other references to them all. */
+export function editsOfRowDelete(parts: Parts, id: string): Edit[] {
+  const { definition, hub } = parts.table;
+  const source = deleteSourceOf(hub.source);
+  if (!existsAt(source, `${definition.name}/${id}`)) return [];
+  const rows = { ...rowsIn(source), holds: parentsOf(hub).records.holds!, known: nothingKnown() };
+  let writable: readonly Path[] | undefined;
+  // A child that the user may not write stays an orphan.
+  const mayWrite = (key: string): boolean =>
+    (writable ??= (rightsOf(hub.source.store)?.write ?? ['']).map(keysPrefix)).some((prefix) =>
+      keyPrefix(key).startsWith(prefix),
+    );
+  const cascade = cascadeFrom(definition, id, 'groups');
+  for (const { referrer, parentIds, add } of cascade.searches) {
+    const lookup = partsOf(hub, referrer.child).indexes.lookupOf(referrer.column);
+    // A child that something else hides is not the user's to delete.
+    const isHidden = (child: string): boolean =>
+      isCascading(referrer) &&
+      (isTrashed(rows, referrer.child, child) ||
+        cascadingParentsOf(rows, placeOf(referrer.child, child)).some(
+          (parent) => !cascade.deleted.has(parent.key) && isMissing(rows, parent.collection, parent.id),
+        ));
+    for (const child of lookup.idsWith(parentIds)) {
+      const parent = lookup.valuesOf(child)[referrer.column.name] as string;
+      if (!isHidden(child) && mayWrite(`${referrer.child.name}/${child}`)) add(child, parent);
+    }
+  }
+  const retentionMs = definition.trash?.retentionMs ?? RETENTION_MS;
+  const [first, ...rest] = editsOfDelete(source, cascade, {
+    kind: 'open',
+    id: newId(),
+    atMs: Math.floor(source.nowMs()),
+    retentionMs,
+  });
+  const dependsOn = movesOutOf(parts, id);
+  return [dependsOn.length === 0 ? first! : { ...first!, dependsOn }, ...rest];
+}
+
+export const deleteRow = (host: SpaceAccess, parts: Parts, id: string): Write =>
+  writeSlices(host, parts.table.hub.source, editsOfRowDelete(parts, id));
+
+/** Undoes these deletions of a row. Throws `InvalidRow` if its parent is missing, or if a returning row's unique value is taken. */
+export function restoreRow(host: SpaceAccess, { table }: Parts, id: string, deletions: readonly Deletion[]): Write {
+  const { source } = table.hub;
+  const edits = editsOfRestore(deleteSourceOf(source), keyPrefix(`${table.definition.name}/${id}`), deletions);
+  return writeSlices(host, source, edits, (slice) => checkReturned(source, slice));
+}
+
+/** Call inside the batch that has these edits. Throws like `restoreRow`. */
+export function checkReturned(source: Source, edits: readonly Edit[]): void {
+  const keys = edits.filter(({ path }) => isMarkPath(path)).map(({ path }) => nameAt(path, 0));
+  for (const [at, key] of keys.entries())
+    deleterAt(source, key)?.checkReturned(key.slice(key.lastIndexOf('/') + 1), at === 0);
+}
+
+/**
+ * Writes the edits of a delete or restore. The first slice is the caller's write, and decides. The others follow at once, or
+ * after the caller's batch, and are refused with it.
+ */
+export function writeSlices(
   host: SpaceAccess,
-  hub: Hub,
-  dependencies?: ReadonlyMap<Path, readonly Dot[]>,
-): Eraser<Write> => ({
-  records: parentsOf(hub).records,
-  write: (edits) => host.write(edits),
-  removeUnder: (prefix) => host.removeUnder(prefix),
-  removeMap: (map) => (hub.source.isLeaf ? removeOnLeaf(host, map, dependencies?.get(map)) : host.removeUnder(map)),
-  hasUnclaimed: (map) => unclaimedIn(host, map).length > 0,
-});
+  source: Source,
+  edits: readonly Edit[],
+  check?: (first: readonly Edit[]) => void,
+): Write {
+  const [first = [], ...rest] = slicesOf(edits);
+  const isInBatch = source.isWriting;
+  const compose = (): void => {
+    void host.write(first);
+    check!(first);
+  };
+  if (rest.length === 0) return check === undefined ? host.write(first) : host.batch(compose);
+  const key = keyPrefixOf(first[0]!.path);
+  const before = idsAt(source, key);
+  const writeRest = (write: Write): void => {
+    const dependsOn: readonly Dot[] = source.isLeaf ? write.currentDots.slice(0, 1) : [];
+    for (const [head, ...others] of rest)
+      unrecorded(source, () => source.access.write([{ ...head!, dependsOn }, ...others])).catch(() => {});
+  };
+  const write = check === undefined ? host.write(first) : host.batch(compose);
+  if (!isInBatch) writeRest(write);
+  else {
+    const after = idsAt(source, key);
+    // The batch may have failed, or have been undone.
+    queueMicrotask(() => !source.isClosed && before !== after && idsAt(source, key) === after && writeRest(write));
+  }
+  return write;
+}
+
+const idsAt = ({ access }: Source, key: Path): string =>
+  String(coverIn(access, key)?.deletions.map(({ id }) => id) ?? '');
 
 /** Returns the events of this leaf's unvalidated moves out of a row, and out of the rows that cascade from it. */
-export function movesOutOf({ table: { definition, hub } }: Parts, id: string): Dot[] {
+function movesOutOf({ table: { definition, hub } }: Parts, id: string): Dot[] {
   if (!hub.source.isLeaf) return [];
   const isDeleted = isBelow(parentsOf(hub).records, `${definition.name}/${id}`);
   const dots: Dot[] = [];
@@ -76,31 +161,4 @@ export function movesOutOf({ table: { definition, hub } }: Parts, id: string): D
     }
   }
   return dots;
-}
-
-function removeOnLeaf(host: SpaceAccess, map: Path, dependsOn: readonly Dot[] = []): Write {
-  const remove = (): Write =>
-    dependsOn.length === 0
-      ? host.removeUnder(map)
-      : host.write(removalsUnder(host, map).map((edit, at) => (at === 0 ? { ...edit, dependsOn } : edit)));
-  const paths = ownRemovals(host, map);
-  if (paths.length === 0 || ofKind(host.entries(map + ID_SUFFIX), 'live').length === 0) return remove();
-  return host.batch(() => [remove(), host.write(paths.map(writeTombstone))]);
-}
-
-/** Returns none for a row that is too large for one batch. */
-function ownRemovals(host: SpaceAccess, map: Path): Path[] {
-  const { replica } = host.shared;
-  if (replica === undefined) return [];
-  const isOwn = (entry: Entry): boolean =>
-    isProvisional(entry) || entry.actor === replica.actor || replica.unsentEvents().has(entry.actor, entry.n);
-  const paths: Path[] = [];
-  let count = 0;
-  for (const [path, entries] of host.scan(map, endOfPrefix(map))) {
-    if (++count > SLICE_RECORDS) return [];
-    // A reset cannot be repeated. If a counter returns, the flag marks it as a leftover.
-    if (typeOf(path) === 'counter' || path === map + EDITED_SUFFIX) continue;
-    if (ofKind(entries, 'live').length === 0 && entries.some(isOwn)) paths.push(path);
-  }
-  return paths;
 }

@@ -1,14 +1,6 @@
-/** The trash of a store's collection. src/core/schema/row-changes.ts has the edits, and says how a trash works. */
+/** The trash of a store's collection: its deleted rows. src/core/schema/deleting.ts has the edits, and draws the states. */
 import { hasCode } from '../../../../crdts/errors/error.ts';
 import { purgeGroupsOf } from '../../../api/text/purge-groups.ts';
-import {
-  editsOfRestore,
-  editsOfTrash,
-  notInTrash,
-  purgeRow,
-  reservationOf,
-  rowExists,
-} from '../../../core/schema/row-changes.ts';
 import { isMarkedAt, isRestorableAt } from '../../../core/schema/row-records.ts';
 import { isTrashed } from '../../../core/schema/row-state.ts';
 import type { Write } from '../../../runtime/node/write.ts';
@@ -16,68 +8,82 @@ import { type Live, LiveValue } from '../../live/live.ts';
 import { unrecorded } from '../../live/unrecorded.ts';
 import type { Definition } from '../schema/definition.ts';
 import { parentsOf } from '../relations/parents.ts';
-import type { Parts } from '../parts.ts';
-import { eraserOf, movesOutOf } from './row-delete.ts';
-import type { AnyRow, TrashedRow } from '../reading/rows.ts';
+import { type AnyRow, type TrashedRow, type IsMissing, RowReader } from '../reading/rows.ts';
 import { compareRaw, invalidOption } from '../queries/sorting.ts';
 import type { Table } from '../reading/table.ts';
-import { dependentsOf } from '../relations/relations.ts';
 import type { SpaceAccess } from '../../../api/access/contract.ts';
+import { reservationOf, rowExists } from '../../../core/schema/row-changes.ts';
+import { areRestorable, deletionsHiding, editsOfPurge, notInTrash, slicesOf } from '../../../core/schema/deleting.ts';
+import { deleteRow, deleteSourceOf, restoreRow } from './row-delete.ts';
+import { type Parts, partsOf } from '../parts.ts';
+import { endOfPrefix, keyPrefix, keyPrefixOf, type Path, TYPE_BYTES } from '../../../../crdts/encoding/path.ts';
+import type { Edit } from '../../../../crdts/records/records.ts';
+import { CoveredRecords } from '../../../../crdts/deletes/covered-records.ts';
+import { rowOfRecords } from '../reading/row-records.ts';
+import { share } from '../../live/sharing.ts';
 
-export function checkHasTrash({ name, trash }: Definition): void {
-  if (trash === undefined) throw invalidOption(`${name} has no trash. Define it with the option trash.`);
+export interface PurgeOptions {
+  /** Members also erase the row's children at once, and do not wait for devices that may have moved one out. Default: false. */
+  readonly force?: boolean | undefined;
 }
 
-/** A corrupt mark counts as none, so that it does not keep the other rows in the trash. */
+/** Returns the option `force`. Throws `InvalidOption`. */
+export function forceIn(options: PurgeOptions | undefined): boolean {
+  const { force = false, ...others } = options ?? {};
+  if (typeof force === 'boolean' && Object.keys(others).length === 0) return force;
+  throw invalidOption('The only option of a purge is force, which is true or false.');
+}
+
+const keyOf = ({ definition }: Table, id: string): Path => keyPrefix(`${definition.name}/${id}`);
+
+/** True for a row in the trash of 0.6.0. A corrupt mark counts as none, so that it does not keep the other rows in the trash. */
 function isMarked(table: Table, id: string): boolean {
   const { definition, hub } = table;
   const { records } = parentsOf(hub);
   return table.canHave(id) && isTrashed(records, definition, id) && isMarkedAt(records, `${definition.name}/${id}`);
 }
 
-/** Throws `RowExists` if an insert would meet a row in the trash, or adopt the children of a purged one. */
+/** Throws `RowExists` if an insert would meet a row in the trash of 0.6.0, or adopt the children of a purged one. */
 export function checkIdIsFree({ definition: { name, trash }, hub }: Table, id: string): void {
   const reservation = reservationOf(parentsOf(hub).records, `${name}/${id}`, trash !== undefined);
   if (reservation !== undefined) throw rowExists(name, id, reservation);
 }
 
-export function trashRow(host: SpaceAccess, parts: Parts, id: string): Write {
-  const { definition, hub } = parts.table;
-  const edits = editsOfTrash(parentsOf(hub).records, `${definition.name}/${id}`);
-  const dependsOn = edits.length === 0 ? [] : movesOutOf(parts, id);
-  return host.write(dependsOn.length === 0 ? edits : edits.map((edit) => ({ ...edit, dependsOn })));
-}
-
-/** Throws `InvalidOption`, `NotFound`. */
-export function restoreRow(host: SpaceAccess, { table, titles }: Parts, id: string): Write {
+/** Throws `NotFound`, `InvalidRow`. */
+export function restoreFromTrash(host: SpaceAccess, parts: Parts, id: string): Write {
+  const { table, titles } = parts;
   const { definition, hub } = table;
-  checkHasTrash(definition);
   if (!table.canHave(id)) throw notInTrash(definition.name, id);
-  const edits = editsOfRestore(parentsOf(hub).records, definition.name, id);
-  if (edits.length > 0) titles.keep(id);
-  return host.write(edits);
-}
-
-/** Throws `InvalidOption`. */
-export function purgeOne(host: SpaceAccess, parts: Parts, id: string): Write {
-  checkMayPurge(parts.table, 'purge');
-  return isMarked(parts.table, id) ? purgeInOneBatch(host, parts, [id]) : host.write([]);
+  const deletions = deletionsHiding(host, keyOf(table, id));
+  const isOld = isMarked(table, id);
+  if (isOld && !isRestorableAt(parentsOf(hub).records, `${definition.name}/${id}`))
+    throw notInTrash(definition.name, id);
+  // A row that has gone with its parent returns only with that.
+  if (!isOld && (table.exists(id) || deletions.some(({ parent }) => parent !== undefined))) return host.write([]);
+  if (!isOld && !areRestorable(deletions)) throw notInTrash(definition.name, id);
+  const write = restoreRow(host, parts, id, deletions);
+  titles.keep(id);
+  return write;
 }
 
 /** Returns the batches. Throws `InvalidOption`. */
-export function purgeMany(host: SpaceAccess, parts: Parts, ids: readonly string[]): Write[] {
+export function purgeRows(host: SpaceAccess, parts: Parts, ids: readonly string[], force: boolean): Write[] {
   const { table } = parts;
-  checkMayPurge(table, 'purgeMany');
-  const purge = (group: readonly string[]): Write[] => {
-    try {
-      return [purgeInOneBatch(host, parts, group)];
-    } catch (error) {
-      if (group.length === 1 || !hasCode(error, ['BatchTooLarge'])) throw error;
-      return group.flatMap((id) => purge([id]));
+  const { source } = table.hub;
+  // An undo of the batch could not bring the row back.
+  if (source.isWriting) throw invalidOption('A purge cannot be part of a batch.');
+  const records = deleteSourceOf(source);
+  const write = (edits: readonly Edit[]): Write => unrecorded(source, () => host.write(edits), true);
+  return table.hub.wakingOnce(() => {
+    const writes: Write[] = [];
+    for (const group of purgeGroupsOf(ids.filter((id) => table.canHave(id)))) {
+      for (const id of group)
+        if (isMarked(table, id)) unrecorded(source, () => deleteRow(host, parts, id), true).catch(() => {});
+      const edits = group.flatMap((id) => editsOfPurge(records, keyOf(table, id), force));
+      if (edits.length > 0) writes.push(...slicesOf(edits).map(write));
     }
-  };
-  const trashed = checkedIds(ids).filter((id) => isMarked(table, id));
-  return table.hub.wakingOnce(() => purgeGroupsOf(trashed).flatMap(purge));
+    return writes;
+  });
 }
 
 /** Returns them without repeats. Throws `InvalidOption`. */
@@ -87,48 +93,85 @@ export function checkedIds(ids: readonly string[]): string[] {
   return [...new Set<string>(ids)];
 }
 
-function checkMayPurge({ definition, hub }: Table, call: string): void {
-  checkHasTrash(definition);
-  // An undo of the batch would bring the row back without the children that members have removed since.
-  if (hub.source.isWriting) throw invalidOption(`${call}() cannot be called inside a batch.`);
-}
-
-function purgeInOneBatch(host: SpaceAccess, parts: Parts, ids: readonly string[]): Write {
-  const { table } = parts;
-  const { definition, hub } = table;
-  const eraser = eraserOf(host, hub, new Map(ids.map((id) => [table.pathOf(id), movesOutOf(parts, id)])));
-  const purge = (): void => {
-    for (const id of ids) purgeRow(eraser, `${definition.name}/${id}`, dependentsOf(definition));
-  };
-  return unrecorded(hub.source, () => host.batch(purge), true);
-}
-
 export const newestFirst = (a: TrashedRow<AnyRow>, b: TrashedRow<AnyRow>): number =>
   b.trashedMs - a.trashedMs || compareRaw(a.row.id, b.row.id);
 
-/** Throws `InvalidOption`. */
+/** Returns the row as a restore would show it, if it is in the trash by itself. */
+function trashedRow(table: Table, id: string, isMissing: IsMissing): TrashedRow<AnyRow> | undefined {
+  const { definition, hub } = table;
+  const [key, map] = [keyOf(table, id), table.pathOf(id)];
+  // `isMarked` comes first, because it does not throw for a corrupt mark.
+  if (isMarked(table, id))
+    return isRestorableAt(parentsOf(hub).records, `${definition.name}/${id}`) ? table.lend(id)?.trashed : undefined;
+  const deletions = deletionsHiding(hub.source, key);
+  if (!areRestorable(deletions)) return undefined;
+  const records = new CoveredRecords(hub.source, true).scan(map, endOfPrefix(map));
+  const stored = new RowReader({ columns: definition.columns, trash: undefined }, undefined, isMissing).read(
+    id,
+    rowOfRecords(map, records),
+    undefined,
+  );
+  const row = typeof stored === 'object' ? stored.row : undefined;
+  return row && Object.freeze({ row, trashedMs: deletions.at(-1)!.atMs });
+}
+
 export function liveTrash({ table, indexes }: Parts): Live<readonly TrashedRow<AnyRow>[]> {
   const { definition, hub } = table;
-  checkHasTrash(definition);
-  const { records } = parentsOf(hub);
-  // `isTrashed` comes first, because it does not throw for a corrupt mark.
-  const isListed = (id: string): boolean =>
-    isTrashed(records, definition, id) && isRestorableAt(records, `${definition.name}/${id}`);
+  const { source } = hub;
+  const allIds = (): string[] => {
+    const keys = [
+      ...(source.shared.replica?.markedKeys(table.prefix) ?? []),
+      ...Array.from(source.overlaid(table.prefix), keyPrefixOf),
+      ...(source.touched ?? []).map(keyPrefixOf),
+    ];
+    const ids = keys.flatMap((key) => (key.startsWith(table.prefix) && table.idOf(key + TYPE_BYTES.map)) || []);
+    return definition.trash === undefined ? ids : [...ids, ...indexes.trashedIds()];
+  };
+  // A deleted row is in no index, so nothing reports it when its parent comes or goes.
+  const parents = definition.references.map(({ parent }) => [parent, partsOf(hub, parent).table.cursor()] as const);
+  /** The keys of the rows that deleted rows refer to. */
+  const awaited = new Set<string>();
+  const isMissing: IsMissing = (column, id) => {
+    awaited.add(`${definition.references.find((each) => each.column === column)!.parent.name}/${id}`);
+    return table.isMissing(column, id);
+  };
   const cursor = table.cursor();
   const known = new Map<string, TrashedRow<AnyRow>>();
   let list: readonly TrashedRow<AnyRow>[] = Object.freeze([]);
   const apply = (ids: ReadonlySet<string> | null): void => {
     let isChanged = false;
-    for (const id of ids ?? [...known.keys(), ...indexes.trashedIds()]) {
-      const trashed = isListed(id) ? table.lend(id)?.trashed : undefined;
+    if (ids === null) awaited.clear();
+    for (const id of ids ?? new Set([...known.keys(), ...allIds()])) {
+      const trashed = share(
+        known.get(id),
+        unlessDamaged(() => trashedRow(table, id, isMissing)),
+      );
       isChanged ||= trashed !== known.get(id);
       if (trashed === undefined) known.delete(id);
       else known.set(id, trashed);
     }
     if (isChanged) list = Object.freeze([...known.values()].sort(newestFirst));
   };
-  return new LiveValue(() => {
-    cursor.pull(apply);
+  const isAwaited = (parent: Definition, ids: ReadonlySet<string> | null): boolean =>
+    ids === null || [...ids].some((id) => awaited.has(`${parent.name}/${id}`));
+  const read = (): typeof list => {
+    let isStale = false;
+    for (const [parent, each] of parents) each.pull((ids) => (isStale ||= isAwaited(parent, ids)));
+    cursor.pull((ids) => isStale || apply(ids));
+    if (isStale) apply(null);
     return list;
-  }, cursor.follow);
+  };
+  return new LiveValue(read, (wake) => {
+    const stops = [cursor, ...parents.map(([, each]) => each)].map(({ follow }) => follow(wake));
+    return () => stops.forEach((stop) => stop());
+  });
+}
+
+function unlessDamaged<Result>(read: () => Result): Result | undefined {
+  try {
+    return read();
+  } catch (error) {
+    if (hasCode(error, ['RecordDamaged'])) return undefined;
+    throw error;
+  }
 }

@@ -80,14 +80,16 @@ export class PendingRemovals {
     this.#engine.store.delete(this.#keys + keyOfNumber(id));
   }
 
-  /** Returns the entries that a reader should see at `path`: none if the record is still to be removed. */
+  /** Returns the entries that a reader should see at `path`: none if the record is still to be removed, and none that a delete covers. */
   seen(path: Path, entries: readonly Entry[]): readonly Entry[] {
-    return this.#byId.size === 0 || this.of(path, entries) === undefined ? entries : NOTHING;
+    if (this.#byId.size > 0 && this.of(path, entries) !== undefined) return NOTHING;
+    return this.#engine.marks.coverAt(path)?.show(path, entries) ?? entries;
   }
 
   /** Like `seen`, for a reader of values: a large counter is replaced by its summary, unless it may be hidden. */
   shown(path: Path, row: StoredRecord): readonly Entry[] {
-    return this.#byId.size > 0 && this.isAbout(path) ? this.seen(path, row.entries) : (row.summary ?? row.entries);
+    const mayBeHidden = (this.#byId.size > 0 && this.isAbout(path)) || this.#engine.marks.coverAt(path) !== undefined;
+    return mayBeHidden ? this.seen(path, row.entries) : (row.summary ?? row.entries);
   }
 
   /**

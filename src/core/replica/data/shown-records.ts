@@ -1,6 +1,7 @@
 /**
- * The records of a replica as its users read them. Two kinds are stored but not shown: those that a large delete has yet to remove
- * (pending-removals.ts), and those that have ended with their key (crdts/deadlines/deadline.ts).
+ * The records of a replica as its users read them. Three kinds are stored but not shown: those that the delete of a row covers
+ * (crdts/deletes/cover.ts), those that a large delete has yet to remove (pending-removals.ts), and those that have ended with their
+ * key (crdts/deadlines/deadline.ts).
  *
  * Finding a key's deadline costs a read, so a store that is known to have none skips it.
  */
@@ -11,6 +12,7 @@ import { keyPrefixOf, type Path, SYSTEM } from '../../../../crdts/encoding/path.
 import type { Entry, StoredRecord } from '../../../../crdts/records/record.ts';
 import { isLedgerPath } from '../../../../crdts/stocks/stock-path.ts';
 import type { PendingRemovals } from './pending-removals.ts';
+import { isMarkPath } from '../../../../crdts/deletes/mark-path.ts';
 
 export class ShownRecords {
   readonly #engine: Engine;
@@ -27,6 +29,7 @@ export class ShownRecords {
 
   /** See `Host`. A large counter is replaced by its summary. */
   entries(path: Path): readonly Entry[] {
+    if (isMarkPath(path) && !this.#engine.marks.mayHave(path)) return [];
     return this.of(path, this.#engine.read(path));
   }
 

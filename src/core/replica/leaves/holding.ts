@@ -42,6 +42,7 @@ import type { History } from '../../sync/upload/history.ts';
 import { FINAL, LACKING, UNCHECKED, Withholding } from '../outcomes/withholding.ts';
 import { HiddenRecords } from './hidden-records.ts';
 import { HOLDING_KEY, savedIn } from './saved-holding.ts';
+import { holdsBackMarks } from '../data/mark-writes.ts';
 
 /** Prefixes per leaf. Every record is checked against each of them, here and on members. */
 export const PREFIXES_MAX = 100;
@@ -250,14 +251,16 @@ export class Holding {
    * unnecessary.
    */
   isSendPostponed(link: Link, { monoMs }: Now): boolean {
-    if (link.isMuted || this.withholding.isSendPostponed(link)) return true;
+    if (this.#isSilencedOn(link)) return true;
     return this.#core.engine.isWidened && !this.#hasCaughtUp(link) && monoMs < this.postponedUntilMs(link);
   }
 
+  #isSilencedOn(link: Link): boolean {
+    return link.isMuted || this.withholding.isSendPostponed(link) || holdsBackMarks(this.#core.engine.store, link);
+  }
+
   postponedUntilMs(link: Link): number {
-    return link.isMuted || this.withholding.isSendPostponed(link)
-      ? Number.POSITIVE_INFINITY
-      : link.openedMs + this.#core.pace.silenceMs;
+    return this.#isSilencedOn(link) ? Number.POSITIVE_INFINITY : link.openedMs + this.#core.pace.silenceMs;
   }
 
   // ---------------------------------------------------------------- eviction

@@ -150,7 +150,7 @@ export class HelloExchange {
       ...((role === 'member' || isOffering) && { offers: true }),
       ...(this.#parts.offersUploads(link) && { readsUploads: true }),
       ...(this.#parts.returns() && { returns: true }),
-      ...(this.#parts.appliesRules(link) && { judges: true }),
+      ...(this.#parts.appliesRules(link) && { judges: true, readsMarks: true }),
       ...(role === 'leaf' && { keepsLost: true }),
       ...(identity.hasSpaces && { hasSpaces: true }),
       ...(identity.hasRestoredSpaces && { hasRestoredSpaces: true }),
@@ -196,6 +196,7 @@ export class HelloExchange {
       interests: hello.interests === null ? null : decodeInterests(hello.interests),
       readsUploads: hello.readsUploads === true,
       appliesRules: hello.judges === true,
+      readsMarks: hello.readsMarks === true,
       returns: hello.returns === true,
       keepsLost: hello.keepsLost === true,
     };

@@ -330,6 +330,14 @@ export class ShareManager {
 
   // ---------------------------------------------------------------- events
 
+  /** Call for each record of a row that was deleted or restored. That closes or opens its stocks. */
+  coverChanged(path: Path): void {
+    const record = stockRecordAt(path);
+    if (record?.line !== null) return;
+    this.#shares.changed(record.map, path);
+    if (this.#core.role === 'member' || this.#core.isHeldHere(path)) this.#schedule(record.map);
+  }
+
   /** Call for every change to a record that is not a system record. */
   changed(path: Path, before: StoredRecord, after: StoredRecord): void {
     const record = stockRecordAt(path);

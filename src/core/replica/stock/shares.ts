@@ -10,6 +10,7 @@ import type { Message } from '../../protocol/messages.ts';
 import type { Core } from '../../sync/core.ts';
 import type { Link } from '../../sync/link.ts';
 import { StockIndex } from './stock-index.ts';
+import type { Entry } from '../../../../crdts/records/record.ts';
 
 /**
  * The most parsed ledgers in the cache. Each takes about 2 kB. A take from any other stock must first read its ledger
@@ -26,6 +27,10 @@ export interface SharesParts {
   /** Whether members would accept a write at this path. */
   readonly maySend: (path: Path) => boolean;
 }
+
+/** The delete of a row covers the flag of its stock. */
+const shownIn = (engine: Core['engine'], path: Path, entries: readonly Entry[]): readonly Entry[] =>
+  engine.marks.coverAt(path)?.show(path, entries) ?? entries;
 
 export class Shares {
   readonly core: Core;
@@ -46,7 +51,7 @@ export class Shares {
     this.index = new StockIndex(engine.store);
     this.#source = {
       *scan(start, end) {
-        for (const [path, { entries }] of engine.records(start, end)) yield [path, entries];
+        for (const [path, { entries }] of engine.records(start, end)) yield [path, shownIn(engine, path, entries)];
       },
     };
   }
@@ -59,7 +64,7 @@ export class Shares {
     if (cached === undefined) return this.#load(map);
     const { ledger, stale } = cached;
     for (let path = stale.at(-1); path !== undefined; stale.pop(), path = stale.at(-1))
-      ledger.update(path, this.core.engine.read(path).entries);
+      ledger.update(path, shownIn(this.core.engine, path, this.core.engine.read(path).entries));
     return ledger;
   }
 

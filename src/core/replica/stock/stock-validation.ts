@@ -24,7 +24,7 @@
  */
 import type { Actor } from '../../../../crdts/causality/dot.ts';
 import { readStored } from '../../../../crdts/errors/corruption.ts';
-import { endOfPrefix, nameAt, type Path } from '../../../../crdts/encoding/path.ts';
+import { endOfPrefix, nameAt, type Path, keyPrefixOf } from '../../../../crdts/encoding/path.ts';
 import { addToGroup } from '../../../../crdts/ordered/groups.ts';
 import type { Entry } from '../../../../crdts/records/record.ts';
 import type { Ledger, Totals } from '../../../../crdts/stocks/stock-ledger.ts';
@@ -51,6 +51,7 @@ import {
   type Refusal,
 } from '../rules/validation/rule.ts';
 import type { Shares } from './shares.ts';
+import { ROW_ID } from '../../../../crdts/deletes/cover.ts';
 
 const FOREIGN = "A device can write only its own lines of a stock's ledger.";
 const LOWERED = "The lines of a stock's ledger cannot be lowered or removed.";
@@ -288,8 +289,17 @@ export function stockCoveredBy(path: Path, leaf: string): Path | null {
  * combined into one write, because a rule is about the stock's amount and not about the lines of its ledger.
  */
 export function* writesIn(batch: ProposedBatch): Generator<[Path, ProposedWrite]> {
+  let keysWithValues: Set<Path> | undefined;
   for (const change of batch.changes) {
     if (stockRecordAt(change.path) !== null) continue;
+    if (change.marking !== undefined) {
+      // A mark that hides nothing here is still a delete, which some rule must allow.
+      const key = keyPrefixOf(change.path);
+      keysWithValues ??= new Set(batch.changes.flatMap(({ path, marking }) => (marking ? [] : keyPrefixOf(path))));
+      const removal = { path: key + ROW_ID, before: [], after: [], added: [] };
+      for (const write of keysWithValues.has(key) ? [] : proposedWrites(removal, batch)) yield [change.path, write];
+      continue;
+    }
     for (const write of proposedWrites(change, batch)) yield [change.path, write];
     if (!shortensLife(change, batch.reader.recordHost.nowMs())) continue;
     for (const write of proposedWrites({ ...change, after: [], added: [] }, batch)) yield [change.path, write];
@@ -311,7 +321,7 @@ function stockWriteOf(map: Path, ofStock: readonly StockChange[], batch: Propose
   const after = totalsIn(reader.after, stored, map);
   const changes = ofStock.map(({ change }) => change);
   const hasHappened = after.happened > stored.happened || reliesOnStoredMark(reader, stored, map, changes);
-  const isRestore = changes.every(({ path }) => restoreOf?.(path)?.isExact);
+  const isRestore = changes.every(({ path, undone }) => restoreOf?.(path)?.isExact || undone?.every(batch.isOwn));
   const growthOfSign = (sign: Line['sign']): number =>
     ofStock.reduce((sum, { change, line }) => sum + (line?.sign === sign ? Number(growthOf(change)) : 0), 0);
   return {

@@ -1,30 +1,23 @@
 /**
- * What a member stores about the rows in a trash (src/core/schema/row-changes.ts). The notes are not replicated, unlike the
- * clocks of purges (purge-clocks.ts).
+ * What a member stores about the rows in a trash of 0.6.0, until src/api/store/features/old-trash.ts has converted them.
  *
  *     h T <path of the row's map> → when this member last got a mark for the row
  *
- * A *mark* is a value of the row's internal field `~trashed` or `~purged` (crdts/rows/row-layout.ts). A *closure* is a
- * mark that a member repeats when the retention is over (crdts/rows/closed-mark.ts). It does not renew the note.
+ * A *mark* is here a time in the row's `~trashed`, or its flag `~purged` (crdts/rows/row-layout.ts). A *closure* repeats a mark
+ * (crdts/rows/closed-mark.ts), and does not renew the note.
  *
- * The retention runs from the note's time, unless the time in the mark is later. A device may upload its delete after
- * weeks offline, or have a wrong clock, and the other users must still get the whole retention. The notes also spare a
- * scan of all records. They need no schema, so they include the marks that arrive before the member knows one.
- *
- * Invariant: a row with `~trashed` or `~purged` has a note. A note may outlast its mark, until the purge looks at it.
+ * Invariant: a row with a mark has a note. A note may outlast its mark, until the conversion looks at it.
  */
 import { Writer } from '../../../../crdts/encoding/bytes.ts';
 import { endOfName, type Path, SYSTEM } from '../../../../crdts/encoding/path.ts';
 import { type Entry, NO_BYTES, ofKind, except } from '../../../../crdts/records/record.ts';
 import { isClosure } from '../../../../crdts/rows/closed-mark.ts';
-import { ID_SUFFIX, PURGED_SUFFIX, TRASHED_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
+import { PURGED_SUFFIX, TRASHED_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
 import type { Key, OrderedStore } from '../../../../crdts/ordered/store.ts';
 import { endOfKeys } from '../../../../crdts/ordered/stored-map.ts';
 import { readChecksummed, withChecksum } from '../../sync/checksummed.ts';
 import type { Core, Now } from '../../sync/core.ts';
 import { SKEW_MAX_MS } from '../checks/wall-clock.ts';
-import type { Writing } from '../writing.ts';
-import { PurgeClocks } from './purge-clocks.ts';
 
 /** In the key space of a replica's own state (sync/key-spaces.ts). */
 const TRASH_NOTES: Key = 'h\0\0T';
@@ -36,7 +29,7 @@ export interface TrashNote {
 }
 
 /** Returns the path of the row's map, if `path` is that of `~trashed` or `~purged`. */
-export function markedRowAt(path: Path): Path | undefined {
+function markedRowAt(path: Path): Path | undefined {
   const suffix = path.endsWith(TRASHED_SUFFIX) ? TRASHED_SUFFIX : PURGED_SUFFIX;
   if (!path.endsWith(suffix) || path[0] === SYSTEM) return undefined;
   const map = path.slice(0, -suffix.length);
@@ -49,30 +42,23 @@ export function noteRestoredMark(store: OrderedStore, path: Path): void {
   if (map !== undefined) store.put(TRASH_NOTES + map, NO_BYTES);
 }
 
-const isLive = ({ kind }: Entry): boolean => kind === 'live';
-
 export class TrashNotes {
   /** Counts the marks that have arrived in this run. */
   markCount = 0;
-  readonly clocks: PurgeClocks;
   readonly #core: Core;
   readonly #now: () => Now;
 
-  constructor(core: Core, now: () => Now, writing: Writing) {
-    this.clocks = new PurgeClocks(core.engine, writing);
+  constructor(core: Core, now: () => Now) {
     this.#core = core;
     this.#now = now;
   }
 
   /** Call for every change to a record. */
   changed(path: Path, before: readonly Entry[], after: readonly Entry[]): void {
-    if (path.endsWith(ID_SUFFIX) && before.some(isLive) && !after.some(isLive))
-      return this.clocks.erased(path.slice(0, -ID_SUFFIX.length));
     const map = markedRowAt(path);
     if (map === undefined) return;
     const added = ofKind(except(after, before), 'live');
     if (added.length === 0) return;
-    if (path.endsWith(PURGED_SUFFIX)) this.clocks.added(map, added);
     if (!added.every(isClosure) || this.get(map) === undefined) this.put(map, this.#now().wallMs);
     this.markCount++;
   }

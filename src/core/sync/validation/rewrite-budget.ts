@@ -21,14 +21,10 @@
  * A leaf pays a dot for each record that write rules read on its behalf, beyond a few. While that leaves the balance
  * negative, its batches are postponed (src/core/replica/rules/receiving/gate.ts).
  *
- * A purge pays for the clock that the member stores for it (replica/trash/purge-clocks.ts), as if the leaf had sent those bytes.
- * While that leaves the balance negative, its further purges are refused.
- *
  * The balance belongs to the leaf's node id, so reconnecting does not refill it.
  */
 import type { Path } from '../../../../crdts/encoding/path.ts';
 import type { Entry, SentRecord } from '../../../../crdts/records/record.ts';
-import { PURGED_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
 
 /** The initial and the greatest balance: about half a second of work. */
 const BALANCE_MAX = 200_000;
@@ -56,7 +52,7 @@ export const payloadBytesOf = (entries: readonly Entry[]): number =>
 interface Account {
   balance: number;
   refilledMs: number;
-  /** The records charged since the balance was last found not to be negative. `PURGED_SUFFIX` stands for all such flags. */
+  /** The records charged since the balance was last found not to be negative. */
   readonly charged: Set<Path>;
   /** Whether reads of rules were charged since then. */
   hasRead: boolean;
@@ -89,8 +85,7 @@ export class RewriteBudget {
     const charged = this.#accounts.get(this.#node)?.charged;
     if (charged === undefined) return true;
     if (!this.isSpent) charged.clear();
-    const isCharged = ({ path }: SentRecord): boolean =>
-      charged.has(path) || (charged.has(PURGED_SUFFIX) && path.endsWith(PURGED_SUFFIX));
+    const isCharged = ({ path }: SentRecord): boolean => charged.has(path);
     return charged.size < PATHS_MAX && !records.some(isCharged);
   }
 
@@ -101,12 +96,6 @@ export class RewriteBudget {
     if (rest <= 0) return;
     const { charged } = this.#spend(rest);
     if (charged.size < PATHS_MAX) charged.add(path);
-  }
-
-  /** Charges for a clock of this size, which is stored already. */
-  chargeForPurge(bytes: number): void {
-    const dots = bytes / SENT_BYTES_A_DOT;
-    if (dots > FREE_DOTS) this.#spend(dots).charged.add(PURGED_SUFFIX);
   }
 
   /** Charges for reading `count` dots from the index. */

@@ -7,7 +7,6 @@ import { hasCode } from '../../../../crdts/errors/error.ts';
 import { Positions } from '../../../../crdts/lists/positions.ts';
 import { Client } from '../../../api/client/index.ts';
 import { type ApiStore, createApi, responseOf } from '../../../api/http/api.ts';
-import { Purge } from '../../../api/store/features/trash-purge.ts';
 import { openIn } from '../../../api/store/open-in.ts';
 import { replacePositions } from '../../../api/writes/positions.ts';
 import type { Space } from '../../../api/store/space/space-api.ts';
@@ -51,7 +50,6 @@ export class Members {
    * While true, no trash is purged because its retention has ended. It is set for restarted members until the devices
    * are back. Restored members must postpone the purge themselves, which the comparison of the two runs then checks.
    */
-  #isRetentionHeld = false;
 
   constructor(stage: Stage) {
     this.#stage = stage;
@@ -111,8 +109,7 @@ export class Members {
       authorize: app.spaces.size === 0 ? undefined : authorize,
     };
     replacePositions(new Positions(process.random.bytes(8)));
-    const loadPurge = async (): Promise<typeof Purge> => heldPurge(() => this.#isRetentionHeld);
-    const store = await process.run(() => openIn({ ...line.environment, loadPurge }, options));
+    const store = await process.run(() => openIn(line.environment, options));
     store.on('error', (error) => scheduler.fail(thrownBy(`The store of ${name}`, error)));
     return (this.all[index] = { name, disk, line, store, copies: new Map() });
   }
@@ -190,7 +187,6 @@ export class Members {
 
   /** Call after the loss of all members. */
   comeBack(way: Way): Promise<void> {
-    this.#isRetentionHeld = way === 'restart';
     return way === 'restart' ? this.restart() : this.#restore(way === 'restore' ? {} : undefined);
   }
 
@@ -205,7 +201,6 @@ export class Members {
    */
   async resume(): Promise<void> {
     const { line, store, copies } = this.first;
-    this.#isRetentionHeld = false;
     await line.process.run(() => store.recovery.close());
     const isPurged = (data: Store | Space): boolean =>
       Object.values(this.#stage.app.versions[0].collections)
@@ -238,16 +233,3 @@ export class Members {
     await this.#form(disk);
   }
 }
-
-/** Returns the real purge, for which no retention ends while `isHeld` is true. */
-const heldPurge = (isHeld: () => boolean): typeof Purge =>
-  class extends Purge {
-    override async run(...[collections, withoutTrash]: Parameters<Purge['run']>): Promise<number | undefined> {
-      if (!isHeld()) return super.run(collections, withoutTrash);
-      const trash = { retentionMs: 2 ** 40 };
-      const held = collections.map((each) =>
-        each.description.trash ? { ...each, description: { ...each.description, trash } } : each,
-      );
-      return (await super.run(held, withoutTrash)) && Date.now() + 2_000;
-    }
-  };

@@ -29,6 +29,7 @@ import { type Entry, namesOf, NO_BYTES, ofKind, TOMBSTONE, except } from '../../
 import type { TimedValue } from '../../../../../crdts/records/records.ts';
 import { isEntered, rankOf, RESTORED } from '../../../../../crdts/causality/timestamp.ts';
 import { type CompensatingValue, isSameDot, type Notes, type Write } from './compensation-notes.ts';
+import { isMarkPath } from '../../../../../crdts/deletes/mark-path.ts';
 
 /**
  * The timestamp of a tombstone that is a compensating write. It tells such a tombstone from a delete. It is stored and
@@ -131,7 +132,8 @@ export class ValueCompensations {
 
   /** Returns the compensating values that `follow` removes, if the join has left `entries`. */
   outdatedAmong(entries: readonly Entry[], preJoinState: PreJoinState): Entry[] {
-    const compensatingValues = this.#compensatingValuesIn(entries);
+    // A mark is removed only by name. Otherwise any later mark of the same writer would carry out a refused restore.
+    const compensatingValues = isMarkPath(preJoinState.path) ? [] : this.#compensatingValuesIn(entries);
     if (compensatingValues.length === 0) return [];
     const added = namesOf(preJoinState.added);
     const [isNewOutdated, isHeldOutdated] = [

@@ -7,7 +7,7 @@
 import type { Actor } from '../../../../../crdts/causality/dot.ts';
 import type { Read } from '../../../../../crdts/deadlines/deadline.ts';
 import { isDeadlinePath } from '../../../../../crdts/deadlines/deadline-path.ts';
-import { nameAt, type Path, SYSTEM } from '../../../../../crdts/encoding/path.ts';
+import { nameAt, type Path, SYSTEM, keyPrefixOf } from '../../../../../crdts/encoding/path.ts';
 import type { Edit } from '../../../../../crdts/engine/engine.ts';
 import { HearsayError } from '../../../../../crdts/errors/error.ts';
 import type { Grant } from '../../../cluster/grants.ts';
@@ -18,6 +18,8 @@ import { MISSING_RULES } from '../missing-rules.ts';
 import type { Evaluator } from './evaluator.ts';
 import type { Change } from './rule.ts';
 import type { RuleRunner } from './rule-runner.ts';
+import { coverOf, storedOf } from '../../../../../crdts/deletes/cover.ts';
+import { MARK_SUFFIX } from '../../../../../crdts/deletes/mark-path.ts';
 
 /** Stands for the actor of a member that has not written yet. */
 const NO_ACTOR = '\0'.repeat(8) as Actor;
@@ -82,12 +84,15 @@ export class ClientEdits {
     const actor = engine.actor ?? NO_ACTOR;
     let n = engine.clock.max(actor);
     const changes = new Map<Path, Change>();
+    const current: Read = (path) => changes.get(path)?.after ?? storedOf(read(path));
     for (const edit of edits) {
-      const { path, decide } = edit;
+      const { path } = edit;
       if (path[0] === SYSTEM) continue;
+      const mayBeCovered = engine.marks.mayHave(path) || changes.has(keyPrefixOf(path) + MARK_SUFFIX);
+      const { decide } = (mayBeCovered ? coverOf(current, keyPrefixOf(path))?.spare(edit) : undefined) ?? edit;
       // A second edit of a record sees the result of the first.
       const earlier = changes.get(path);
-      const seen = earlier?.after ?? read(path);
+      const seen = current(path);
       n++;
       const decision = decide(seen, { actor, n });
       if (decision === null) continue;

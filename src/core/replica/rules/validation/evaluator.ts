@@ -20,10 +20,11 @@ import type { CounterCompensations } from '../compensation/counters.ts';
 import type { DocumentBarriers } from './document-barriers.ts';
 import type { Notes } from '../compensation/compensation-notes.ts';
 import type { ClusterRules } from '../missing-rules.ts';
-import type { Usage } from './quota.ts';
+import { type Usage, quotaPrefixesOf } from './quota.ts';
 import type { Features } from './features.ts';
 import { type Change, type Refusal, writesOf } from './rule.ts';
 import type { RuleRunner } from './rule-runner.ts';
+import { indexNotReady } from './reader.ts';
 
 /** The reason that a leaf is given for a write that depends on a refused write. */
 export const DEPENDS_ON_REFUSED = 'It depends on an earlier change, which was refused.';
@@ -88,7 +89,7 @@ export class Evaluator {
         this.#checkUndos(changes) ??
         (this.#runner.hasRules ? this.#parts.features.checkBypasses(changes, token) : null) ??
         this.#runner.check(changes, { token, leaf, earlier, whole, nowMs }) ??
-        this.#checkQuota(changes, earlier, token) ??
+        this.#checkQuota(changes, earlier, token, nowMs) ??
         this.#parts.barriers.check(changes);
       if (refusal === null) return null;
       // A refusal restores the old values, so none of them may be corrupt.
@@ -118,17 +119,32 @@ export class Evaluator {
   }
 
   /** A batch that does not grow is always allowed, so that a user can make room. */
-  #checkQuota(changes: readonly Change[], earlier: readonly Change[], token: Grant | null): Refusal | null {
+  #checkQuota(
+    changes: readonly Change[],
+    earlier: readonly Change[],
+    token: Grant | null,
+    nowMs: number,
+  ): Refusal | null {
     if (token?.quotaBytes === undefined) return null;
     const quota = token.quotaBytes;
     const { usage, features } = this.#parts;
     // The earlier changes are not stored yet, so `usage` lacks them.
-    const all = changes.concat(earlier);
-    let growth = 0;
-    for (const { path, before, after } of features.countedInQuota(all.filter(this.#runner.needsValidation)))
-      growth += bytesOf(path, after) - bytesOf(path, before);
-    if (growth <= 0 || usage.of(token, quota) + growth <= quota) return null;
-    const [{ path }] = all as [Change];
+    const all = earlier.concat(changes);
+    const growthBy = (each: readonly Change[]): number =>
+      each
+        .filter(this.#runner.needsValidation)
+        .reduce((sum, { path, before, after }) => sum + bytesOf(path, after) - bytesOf(path, before), 0);
+    const storedGrowth = growthBy(all);
+    const shown = this.#runner.deletesIn([], all, nowMs)?.forQuota();
+    const growth = shown === undefined ? storedGrowth : growthBy(shown);
+    if (Math.max(growth, storedGrowth) <= 0 || usage.of(token, quota) + storedGrowth <= quota) return null;
+    const prefixes = quotaPrefixesOf(token);
+    const deleted = features.deletedBytes(prefixes);
+    const fits = growth <= 0 || usage.of(token, quota + deleted) - deleted + growth <= quota;
+    const room = fits ? features.makeRoom(prefixes, quota) : 'never';
+    if (room === 'now') return null;
+    if (room === 'later') throw indexNotReady('The write waits for the purge of deleted rows. Retry.');
+    const [{ path }] = changes as [Change];
     return { path, key: nameAt(path, 0), reason: `The quota of ${quota} bytes would be exceeded. Delete some data.` };
   }
 

@@ -1,6 +1,6 @@
 /**
  * The questions that the write rules ask of the features that give records a meaning of their own: stocks, deadlines and
- * the trash. src/core/replica/rule-features.ts says which feature answers each.
+ * deletes. src/core/replica/rule-features.ts says which feature answers each.
  *
  * The rules treat all records alike, except where an answer here says otherwise. So a change to one of these features
  * needs no change to the rules, unless it raises a new question.
@@ -9,6 +9,7 @@ import type { Path } from '../../../../../crdts/encoding/path.ts';
 import type { Edit } from '../../../../../crdts/records/records.ts';
 import type { Grant } from '../../../cluster/grants.ts';
 import type { Change, ProposedBatch, ProposedWrite, Refusal } from './rule.ts';
+import { type RecordSource, type BatchRecords } from './reader.ts';
 
 export interface Features {
   // ---------------------------------------------------------------- is it validated?
@@ -28,13 +29,25 @@ export interface Features {
   checkLeafBatch(leaf: string, changes: readonly Change[]): Refusal | null;
   /** Refuses the changes that would get around the app's rules. Only a member with rules asks. */
   checkBypasses(changes: readonly Change[], token: Grant | null): Refusal | null;
-  /** Returns the changes whose growth is checked against a quota. The others still use it up once they are stored. */
-  countedInQuota(changes: readonly Change[]): readonly Change[];
+  /** Returns the stored bytes of deleted rows under these prefixes, which no quota counts. Throws `RecordDamaged`. */
+  deletedBytes(prefixes: readonly Path[]): number;
+
+  /** Says whether a batch may add to those bytes now, later or never. It begins a purge if they exceed the quota. */
+  makeRoom(prefixes: readonly Path[], quota: number): 'now' | 'later' | 'never';
 
   // ---------------------------------------------------------------- how is it described to a rule?
 
   /** Returns undefined if the rules are to see the whole batch as it is, which is usual. Only a member with rules asks. */
   viewOf(whole: readonly Change[], nowMs: number): BatchView | undefined;
+  /** Returns undefined if the changes concern no deleted row. The `earlier` ones count as stored. */
+  deletesIn(
+    records: () => RecordSource,
+    earlier: readonly Change[],
+    changes: readonly Change[],
+  ): DeletesView | undefined;
+
+  withTrash(records: RecordSource, earlier: readonly Change[], changes: readonly Change[]): DeletesView['withTrash'];
+
   /** Yields what a rule per record is asked about, with the path that a refusal names. Several records may be one write. */
   writesIn(batch: ProposedBatch): Iterable<readonly [Path, ProposedWrite]>;
 
@@ -56,4 +69,18 @@ export interface BatchView {
   revivals(): Iterable<Edit>;
   /** How many records `revivals` has read. */
   readonly readCount: number;
+}
+
+/** One batch that deletes, restores or purges rows, or writes to deleted ones. */
+export interface DeletesView {
+  /** The records as users see them. */
+  readonly before: RecordSource;
+  readonly after: RecordSource;
+  /** The same, as a restore of each deleted row would show them. */
+  readonly withTrash: BatchRecords;
+  /** Returns the parts that must be validated one after the other. Usually that is the whole batch. */
+  phases(): (readonly Change[])[];
+  /** Each returns the changes by their effect on what users see. Rules also see the edits of deleted rows. */
+  forRules(): Change[];
+  forQuota(): Change[];
 }

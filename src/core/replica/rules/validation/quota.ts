@@ -13,6 +13,12 @@ import { bytesOf } from '../../../inspect/record-bytes.ts';
 /** Prefixes whose size is remembered. Beyond this, all are forgotten and scanned again when needed. */
 const PREFIXES_MAX = 20_000;
 
+/** Returns the prefixes that count against a token's quota. None lies within another. */
+export function quotaPrefixesOf(token: Grant): Path[] {
+  const prefixes = [...new Set(writableOf(token))].map(keysPrefix);
+  return prefixes.filter((prefix) => !prefixes.some((other) => other !== prefix && prefix.startsWith(other)));
+}
+
 export class Usage {
   readonly #engine: Engine;
   readonly #bytes = new Map<Path, number>();
@@ -25,9 +31,10 @@ export class Usage {
 
   /** Returns the bytes that count against the token's quota, or some number above `limit` if they exceed that. */
   of(token: Grant, limit: number): number {
-    const prefixes = [...new Set(writableOf(token))].map(keysPrefix);
-    const outer = prefixes.filter((prefix) => !prefixes.some((other) => other !== prefix && prefix.startsWith(other)));
-    return outer.reduce((sum, prefix) => sum + (this.#bytes.get(prefix) ?? this.#scan(prefix, limit)), 0);
+    return quotaPrefixesOf(token).reduce(
+      (sum, prefix) => sum + (this.#bytes.get(prefix) ?? this.#scan(prefix, limit)),
+      0,
+    );
   }
 
   #scan(prefix: Path, limit: number): number {

@@ -44,8 +44,10 @@ export interface ValidationState {
 }
 
 /** Nothing was written, and the write can be repeated. */
-export const indexNotReady = (): HearsayError =>
-  new HearsayError('NotReady', 'The write needs an index that this member is still building. Retry.', {
+export const indexNotReady = (
+  text = 'The write needs an index that this member is still building. Retry.',
+): HearsayError =>
+  new HearsayError('NotReady', text, {
     awaitsIndex: true,
   });
 
@@ -59,18 +61,32 @@ export class SpaceReader extends Handles<never> {
   readonly #source: RecordSource;
   readonly #createAfter: (() => SpaceReader) | undefined;
   #after: SpaceReader | undefined;
+  readonly #createWithTrash: (() => SpaceReader) | undefined;
+  #withTrash: SpaceReader | undefined;
 
   /** Internal. */
-  constructor(records: RecordSource, nowMs: number, judging: ValidationState, after?: () => SpaceReader) {
+  constructor(
+    records: RecordSource,
+    nowMs: number,
+    judging: ValidationState,
+    after?: () => SpaceReader,
+    withTrash?: () => SpaceReader,
+  ) {
     super({ ...counted(records, judging), nowMs: () => nowMs, write: refuseWrite });
     this.judging = judging;
     this.#source = records;
     this.#createAfter = after;
+    this.#createWithTrash = withTrash;
   }
 
   /** The space as it will be if the batch is accepted. The writer controls this, so do not read permissions from it. */
   get after(): SpaceReader {
     return (this.#after ??= this.#createAfter?.() ?? this);
+  }
+
+  /** Internal: the same state, as a restore of each deleted row would show it. */
+  get withTrash(): SpaceReader {
+    return (this.#withTrash ??= this.#createWithTrash?.() ?? this);
   }
 
   /** Internal: for `hearsay/collections`. */
@@ -100,15 +116,28 @@ export class SpaceReader extends Handles<never> {
   }
 }
 
-/** Returns the reader for one batch. `changed` has the records that the batch changes, as they will be. */
+/** The records before and after a batch. */
+export interface BatchRecords {
+  readonly before: RecordSource;
+  readonly after: RecordSource;
+}
+
+/** Returns the reader for one batch. The functions are called when a rule first needs their results. */
 export function readerOf(
   stored: RecordSource,
-  changed: () => Iterable<PathEntries>,
+  after: () => RecordSource,
+  withTrash: () => BatchRecords,
   nowMs: number,
   judging: ValidationState,
 ): SpaceReader {
-  const after = (): SpaceReader => new SpaceReader(overlaid(stored, changed()), nowMs, judging);
-  return new SpaceReader(stored, nowMs, judging, after);
+  const lifted = (): SpaceReader => {
+    const records = withTrash();
+    return new SpaceReader(records.before, nowMs, judging, () => new SpaceReader(records.after, nowMs, judging));
+  };
+  const createAfter = (): SpaceReader =>
+    new SpaceReader(after(), nowMs, judging, undefined, () => reader.withTrash.after);
+  const reader: SpaceReader = new SpaceReader(stored, nowMs, judging, createAfter, lifted);
+  return reader;
 }
 
 function countReads(judging: ValidationState, count: number): void {

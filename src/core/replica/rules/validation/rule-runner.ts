@@ -19,7 +19,7 @@ import type { Grant } from '../../../cluster/grants.ts';
 import type { Core } from '../../../sync/core.ts';
 import type { CounterCompensations } from '../compensation/counters.ts';
 import type { Notes } from '../compensation/compensation-notes.ts';
-import type { BatchView, Features } from './features.ts';
+import { type BatchView, type Features, type DeletesView } from './features.ts';
 import {
   indexNotReady,
   type ValidationState,
@@ -29,6 +29,7 @@ import {
   READS_MAX,
   type RecordSource,
   type RuleIndexes,
+  type BatchRecords,
 } from './reader.ts';
 import type { Restores } from './restores.ts';
 import {
@@ -42,6 +43,7 @@ import {
   type Refusal,
 } from './rule.ts';
 import { hasCode } from '../../../../../crdts/errors/error.ts';
+import { isMarkPath } from '../../../../../crdts/deletes/mark-path.ts';
 
 /** Longer reasons are cut. */
 const REASON_CHARACTERS_MAX = 500;
@@ -135,6 +137,21 @@ export class RuleRunner {
    */
   check(submitted: readonly Change[], context: ValidationContext): Refusal | null {
     if (!this.hasRules) return null;
+    let { earlier } = context;
+    for (const phase of this.deletesIn(earlier, submitted, context.nowMs)?.phases() ?? [submitted]) {
+      const refusal = this.#checkPhase(phase, { ...context, earlier });
+      if (refusal !== null) return refusal;
+      earlier = earlier.concat(phase);
+    }
+    return null;
+  }
+
+  /** See `Features.deletesIn`. */
+  deletesIn(earlier: readonly Change[], changes: readonly Change[], nowMs: number): DeletesView | undefined {
+    return this.#parts.features.deletesIn(() => this.#parts.recordsAt(nowMs), earlier, changes);
+  }
+
+  #checkPhase(submitted: readonly Change[], context: ValidationContext): Refusal | null {
     // A batch with several writers is validated in parts (forwarded.ts). Each part has its own `Change` objects, but the join uses
     // the originals. Discarding one would have no effect. Nor would it for a client, whose edits are applied whole or not at all.
     const isWholeBatchOfLeaf = submitted === context.whole && context.leaf !== undefined;
@@ -180,21 +197,25 @@ export class RuleRunner {
   }
 
   /** Returns what the rules are given. `reader.after` has all `changes`, also those that need no validation. */
-  #propose(changes: readonly Change[], context: ValidationContext, mayDiscard: boolean): ProposedBatch {
+  #propose(stored: readonly Change[], context: ValidationContext, mayDiscard: boolean): ProposedBatch {
     const { token, leaf, earlier, nowMs } = context;
-    const { restores, recordsAt } = this.#parts;
+    const { features, restores, recordsAt } = this.#parts;
     const records = recordsAt(nowMs);
-    const stored = earlier.length === 0 ? records : overlaid(records, recordsAfter(earlier));
+    const deletes = features.deletesIn(() => records, earlier, stored);
+    const changes = deletes?.forRules() ?? stored;
+    const before = earlier.length === 0 ? records : (deletes?.before ?? overlaid(records, recordsAfter(earlier)));
+    const after = (): RecordSource => deletes?.after ?? overlaid(before, recordsAfter(changes));
+    const withTrash = (): BatchRecords => deletes?.withTrash ?? features.withTrash(records, earlier, stored);
     this.indexes?.prepare();
     const judging: ValidationState = { indexes: this.indexes, readCount: 0, awaitsIndex: false };
-    const reader = readerOf(stored, () => recordsAfter(changes), nowMs, judging);
+    const reader = readerOf(before, after, withTrash, nowMs, judging);
     return {
       token,
       space: this.#core.space?.name,
       changes: changes.filter(this.needsValidation),
       reader,
       isOwn: (entry) => this.#writerOf(entry) === leaf,
-      restoreOf: restores?.in(changes, token, reader, earlier),
+      restoreOf: restores?.in(stored, token, reader, earlier),
       discard: mayDiscard ? this.#markDiscarded : undefined,
       rules: this.#rules,
     };
@@ -303,10 +324,12 @@ export class RuleRunner {
    * 3. A rule per row finds no row to validate, so it refuses nothing.
    * 4. If the batch were joined now, it would remove Ann's row on arrival, although no rule has allowed that.
    *
-   * Only a `BatchRule` has this gap. A rule per record is asked about a delete even if that finds nothing.
+   * Only a `BatchRule` has this gap. A rule per record is asked about a delete even if that finds nothing. With a mark,
+   * all rules have it, because they see only what the mark covers here.
    */
   mayBeEarly(changes: readonly Change[]): boolean {
     const findsNothing = ({ before, after }: Change): boolean => ofKind([...before, ...after], 'live').length === 0;
+    if (this.hasRules && changes.some(({ path }) => isMarkPath(path))) return true;
     return this.#rules.some((rule) => typeof rule !== 'function') && changes.some(findsNothing);
   }
 

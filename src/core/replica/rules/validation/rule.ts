@@ -43,10 +43,12 @@ export interface ProposedWrite {
   /** The wall clock time at which the value expires, if it has a time to live or its key has a deadline. */
   readonly expiresMs?: number;
   /**
-   * The member has verified that the batch brings back exactly what this user last deleted under this key. It is never
-   * set unless a rule has `needsRestores`.
+   * The member has verified that the batch brings back exactly what this user last deleted under this key. For a key
+   * that is no row, it is never set unless a rule has `needsRestores`.
    */
   readonly isRestore?: true;
+  /** The value returns from the trash with its row. It was stored all the time. */
+  readonly isReturning?: true;
 }
 
 type RecordWrite = ProposedWrite & { readonly type: ParsedPath['type'] | 'document' };
@@ -170,6 +172,22 @@ export interface Change {
   readonly keyExpiresMs?: number;
   /** It changes a deadline, and is the replica's own or has been validated as a delete of that key. Rules are not asked about it. */
   readonly isAllowed?: true;
+  /** Set if the record has the marks of deletes. The other changes of the key then show their effect. */
+  readonly marking?: Marking;
+  /** Set if the values return because a delete is undone: the marks of that. */
+  readonly undone?: readonly Entry[];
+}
+
+/** What a batch does to the marks of one key (crdts/deletes/mark.ts). */
+export interface Marking {
+  /** What it does to the row by itself. */
+  readonly actions: readonly ('trash' | 'restore' | 'erase')[];
+  /** The keys of the parents with whose delete or restore the key goes or returns. The writer names them. */
+  readonly follows: readonly string[];
+  /** It undoes a delete that is purged, or that it knows to be closed. */
+  readonly isTooLate: boolean;
+  /** One mark of each delete that it undoes. */
+  readonly undone: readonly Entry[];
 }
 
 /** Why a batch was refused, and the first record that was not allowed. */
@@ -220,11 +238,15 @@ export function writesOf(change: Change, token: Grant | null, nowMs: number): Re
  * Like `writesOf`, for rules. Throws `RecordDamaged`. A write that replaces a corrupt value heals it, so then only reading
  * its `oldValue` throws.
  */
-export function proposedWrites(change: Change, { token, space, reader, restoreOf }: ProposedBatch): ProposedWrite[] {
-  const { path, before, after } = change;
+export function proposedWrites(
+  change: Change,
+  { token, space, reader, restoreOf, isOwn }: ProposedBatch,
+): ProposedWrite[] {
+  const { path, before, after, undone } = change;
   const facts = {
     ...(space !== undefined && { space }),
-    ...(restoreOf?.(path)?.isExact && { isRestore: true as const }),
+    ...((restoreOf?.(path)?.isExact || undone?.every(isOwn)) && { isRestore: true as const }),
+    ...(undone && { isReturning: true as const }),
   };
   const read = (each: Change): ProposedWrite[] =>
     readStored(path, () => writesOf(each, token, reader.recordHost.nowMs())).map((write) =>

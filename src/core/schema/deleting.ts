@@ -1,0 +1,243 @@
+/**
+ * The edits with which a row is deleted, restored and purged. A store's collection, `store.delete` and the HTTP routes all write
+ * these. crdts/deletes/mark.ts describes the marks.
+ *
+ *     shown ──delete──▶ deleted ──the retention ends──▶ closed ──the grace period ends──▶ gone
+ *       ▲                 │ └──purge──▶ final ──the grace period ends for its children──▶ gone
+ *       └─restore, undo───┘
+ *
+ * Members take the steps that nobody calls (src/core/replica/trash/purger.ts).
+ *
+ * The edits of a delete and of a restore begin with the root, and each parent precedes its children. So they may be written in
+ * several batches (`slicesOf`): a child that has no mark yet is hidden by its missing parent.
+ */
+import { Clock } from '../../../crdts/causality/clock.ts';
+import { deadlinePath } from '../../../crdts/deadlines/deadline-path.ts';
+import { Cover, coverOf, type ReadStored, storedOf } from '../../../crdts/deletes/cover.ts';
+import type { ReadableRecords } from '../../../crdts/deletes/covered-records.ts';
+import { erasuresOf } from '../../../crdts/deletes/erasing.ts';
+import {
+  addMark,
+  changeState,
+  type Deletion,
+  isRestorable,
+  type Mark,
+  removeMarks,
+} from '../../../crdts/deletes/mark.ts';
+import { isMarkPath, MARK_SUFFIX } from '../../../crdts/deletes/mark-path.ts';
+import {
+  endOfPrefix,
+  keyPrefix,
+  keyPrefixOf,
+  PATH_BYTES_MAX,
+  type Path,
+  TYPE_BYTES,
+  typeOf,
+} from '../../../crdts/encoding/path.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
+import { groupsIn, type Host } from '../../../crdts/handles/host.ts';
+import { unhide } from '../../../crdts/records/hidden.ts';
+import { type Entry, hasLiveEntry, ofKind } from '../../../crdts/records/record.ts';
+import type { Edit } from '../../../crdts/records/records.ts';
+import { TRASHED_SUFFIX } from '../../../crdts/rows/row-layout.ts';
+import { type Chain, chainOf, isSummary } from '../../../crdts/types/counter.ts';
+import { removeRecord, setRegister } from '../../../crdts/types/register.ts';
+import { type Belongings, belongingsAt } from './belongings.ts';
+import type { Cascade, CascadeReferrer } from './cascade.ts';
+import { editsOfUpdate } from './row-changes.ts';
+import { type RowReference, suffixOfReference } from './row-state.ts';
+
+/** How long a delete can be undone, unless the collection has the option `trash`. */
+export const RETENTION_MS = 30 * 86_400_000;
+
+/** The records of a space, as its handles read them. */
+export interface DeleteSource extends ReadableRecords, Pick<Host<unknown>, 'nowMs'> {
+  /** Returns all dots of a large counter, of which `entries` has only a summary. */
+  readonly wholeCounter: ReadStored;
+  /** Returns the prefixes of the keys that a delete has marked besides its root, and maybe others. */
+  markedBy(id: string): Iterable<Path>;
+}
+
+/** What the marks of one delete share. */
+export type DeleteStamp = Pick<Mark, 'kind' | 'id' | 'atMs' | 'retentionMs'>;
+
+const storedIn =
+  (records: Pick<ReadableRecords, 'entries'>): ReadStored =>
+  (path) =>
+    storedOf(unhide(records.entries(path)));
+
+/** Returns the cover of the key with this prefix, or undefined if it has no marks. */
+export const coverIn = (records: Pick<ReadableRecords, 'entries'>, key: Path): Cover | undefined =>
+  coverOf(storedIn(records), key);
+
+/** Returns the deletions that hide the row. It is empty if the row is shown, or is not stored. */
+export const deletionsHiding = (records: Pick<ReadableRecords, 'entries'>, key: Path): readonly Deletion[] =>
+  coverIn(records, key)?.hiding(storedIn(records)) ?? [];
+
+/** Whether `restore` can bring back a row that these deletions hide. One that has gone with its parent returns only with that. */
+export const areRestorable = (deletions: readonly Deletion[]): boolean =>
+  deletions.length > 0 && deletions.every((each) => each.parent === undefined && isRestorable(each));
+
+// ---------------------------------------------------------------- delete
+
+/** Returns the dots and totals of these records. It includes what is covered already, so that a concurrent restore shows no part of a row. */
+export function seenIn(
+  source: Pick<DeleteSource, 'wholeCounter'>,
+  records: Iterable<readonly [Path, readonly Entry[]]>,
+): Pick<Mark, 'seen' | 'totals'> {
+  const seen = new Clock();
+  const totals: Chain[] = [];
+  for (const [path, shown] of records) {
+    if (isMarkPath(path)) continue;
+    let entries = storedOf(unhide(shown));
+    if (entries.some(isSummary))
+      entries = [...source.wholeCounter(path), ...entries.filter((each) => !isSummary(each))];
+    for (const { actor, n } of entries) seen.add(actor, n);
+    if (typeOf(path) === 'counter') for (const entry of ofKind(entries, 'live')) totals.push(chainOf(entry));
+  }
+  return { seen, totals };
+}
+
+/** Returns the edits that mark one key. */
+export function editsOfMarking(source: DeleteSource, key: Path, mark: Omit<Mark, 'seen' | 'totals'>): Edit[] {
+  const edits = addMark(key, { ...mark, ...seenIn(source, source.scan(key, endOfPrefix(key))) });
+  // The deadline would end the next row with this id.
+  const deadline = deadlinePath(key);
+  return hasLiveEntry(unhide(source.entries(deadline)), 0) ? [...edits, removeRecord(deadline)] : edits;
+}
+
+type Referrer = CascadeReferrer & Pick<RowReference, 'column'> & { readonly child: Belongings };
+
+/** Returns the edits that delete the rows of a finished plan, with their documents and files, and clear the references to them. */
+export function editsOfDelete<R extends Referrer>(
+  source: DeleteSource,
+  cascade: Cascade<R>,
+  stamp: DeleteStamp,
+): Edit[] {
+  const edits: Edit[] = [];
+  // Only the root's times are used, apart from ordering the deletions of a key.
+  const below = { ...stamp, kind: 'open', retentionMs: 0 } as const;
+  const shownDotsAt = (path: Path): Clock => seenIn(source, [[path, [...source.entries(path)]]]).seen;
+  for (const [name, row] of cascade.deleted) {
+    const key = keyPrefix(name);
+    if (!('referrer' in row)) edits.push(...editsOfMarking(source, key, stamp));
+    else {
+      const suffix = TYPE_BYTES.map + suffixOfReference(row.referrer);
+      const reference = { suffix, dots: shownDotsAt(key + suffix) };
+      edits.push(...editsOfMarking(source, key, { ...below, parent: keyPrefix(row.parentKey), reference }));
+    }
+    for (const each of belongingKeysIn(source, name, row.collection))
+      edits.push(...editsOfMarking(source, each, { ...below, parent: key }));
+  }
+  for (const { key: name, referrer, parentKey } of cascade.cleared()) {
+    const key = keyPrefix(name);
+    const seen = shownDotsAt(key + TYPE_BYTES.map + suffixOfReference(referrer));
+    edits.push(...addMark(key, { ...below, parent: keyPrefix(parentKey), seen, totals: [] }));
+  }
+  return edits;
+}
+
+function belongingKeysIn(source: DeleteSource, rowKey: string, names: Belongings): Path[] {
+  const { documents, files } = belongingsAt(rowKey, names);
+  const endOf = (path: Path): number => keyPrefixOf(path).length;
+  return [...documents, ...files]
+    .flatMap((prefix) => Array.from(groupsIn(source, prefix, endOf), ([key]) => key))
+    .filter((key) => key.length + MARK_SUFFIX.length <= PATH_BYTES_MAX);
+}
+
+/** Returns the edits that hide further dots of a key with one of its deletions. They return with a restore, and go with the purge. */
+export const editsOfAddition = (
+  key: Path,
+  deletion: Deletion,
+  more: Pick<Mark, 'seen' | 'totals'>,
+  referenceDots = new Clock(),
+): Edit[] =>
+  addMark(key, {
+    ...deletion,
+    ...more,
+    kind: 'addition',
+    reference: deletion.reference && { suffix: deletion.reference.suffix, dots: referenceDots },
+  });
+
+// ---------------------------------------------------------------- restore
+
+export const notInTrash = (collection: string, id: string): HearsayError =>
+  new HearsayError('NotFound', `The trash of ${collection} has no row ${id}. It may have been purged.`, { id });
+
+/**
+ * Returns the edits that undo these deletions of a root, which may be none for a row in the trash of 0.6.0.
+ *
+ * A restore also writes false to `~trashed`. If it meets a purge or another delete, that value is left over, and is listed as
+ * unsaved like any edit of a deleted row.
+ */
+export function editsOfRestore(source: DeleteSource, key: Path, deletions: readonly Deletion[]): Edit[] {
+  const map = key + TYPE_BYTES.map;
+  const edits = deletions.length === 0 ? [] : [removeMarks(key, deletions)];
+  edits.push(...editsOfUpdate(map, [setRegister(map + TRASHED_SUFFIX, false, 0)]));
+  for (const { id } of deletions)
+    for (const [child, each] of deletionsBelow(source, key, id)) edits.push(removeMarks(child, [each]));
+  return edits;
+}
+
+/** Returns the other deletions of a delete, each after that of its parent. */
+function deletionsBelow(source: DeleteSource, root: Path, id: string): (readonly [Path, Deletion])[] {
+  const byParent = new Map<Path, (readonly [Path, Deletion])[]>();
+  for (const key of new Set(source.markedBy(id))) {
+    const cover = coverIn(source, key);
+    for (const each of [...(cover?.deletions ?? []), ...(cover?.voided ?? [])])
+      if (each.id === id && each.parent !== undefined && byParent.get(each.parent)?.push([key, each]) === undefined)
+        byParent.set(each.parent, [[key, each]]);
+  }
+  const below: (readonly [Path, Deletion])[] = [];
+  const parents = new Set([root]);
+  for (const parent of parents)
+    for (const child of byParent.get(parent) ?? []) {
+      below.push(child);
+      parents.add(child[0]);
+    }
+  return below;
+}
+
+// ---------------------------------------------------------------- purge
+
+/** The records that a purge erases itself. Members erase the rest once they have it. */
+const ERASED_MAX = 1_000;
+
+/** Returns the edits that end the undo of a row's own deletes, and erase its values. With `force`, members erase its children at once. */
+export function editsOfPurge(source: DeleteSource, key: Path, force: boolean): Edit[] {
+  const kind = force ? 'erasing' : 'final';
+  const due = (coverIn(source, key)?.deletions ?? []).filter(
+    (each) => each.parent === undefined && each.kind !== kind && each.kind !== 'erasing',
+  );
+  const edits = due.flatMap((each) => changeState(key, each, kind));
+  // A follower tab cannot forward the erasure of a counter.
+  for (const edit of due.length === 0 ? [] : erasuresOf(source, new Cover(key, due)))
+    if (typeOf(edit.path) !== 'counter' && edits.push(edit) > ERASED_MAX) break;
+  return edits;
+}
+
+// ---------------------------------------------------------------- batches
+
+/** A fifth of a batch's records and half of its bytes, so that the first slice fits into an app's batch. */
+const SLICE = { edits: 2_000, bytes: 4 * 2 ** 20 } as const;
+
+/** Splits the edits of a delete, restore or purge into batches, between keys. It returns at least one. */
+export function slicesOf(edits: readonly Edit[]): Edit[][] {
+  const slices: Edit[][] = [[]];
+  let bytes = 0;
+  for (const edit of edits) {
+    const last = slices.at(-1)!;
+    if (
+      (last.length >= SLICE.edits || bytes >= SLICE.bytes) &&
+      keyPrefixOf(edit.path) !== keyPrefixOf(last.at(-1)!.path)
+    ) {
+      slices.push([]);
+      bytes = 0;
+    }
+    slices.at(-1)!.push(edit);
+    bytes += edit.path.length + (edit.decide([], PROBE)?.body.length ?? 0);
+  }
+  return slices;
+}
+
+const PROBE = { actor: '\0'.repeat(8) as Entry['actor'], n: 1 };
