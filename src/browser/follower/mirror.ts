@@ -256,6 +256,9 @@ export const watchedIn = (mirror: Mirror): Watched => ({
   get hasCausalContext() {
     return mirror.engine.hasCausalContext;
   },
+  get marks() {
+    return mirror.engine.marks;
+  },
   read: (path) => mirror.engine.read(path),
   records: (start, end) => mirror.engine.records(start, end),
   walk: (remaining, limit) => mirror.engine.walk(remaining, limit),

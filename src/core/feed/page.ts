@@ -8,6 +8,9 @@
  * delivers all keys in order. Its position is the clock at its start, so the walk after it finds what changed
  * meanwhile. replica/data/feed.ts does the same for a watch, record by record and in one process.
  *
+ * The delete of a row and its restore write an event to each key that they hide or show (crdts/deletes/mark.ts), so a walk
+ * finds those keys like any other.
+ *
  * A *mark* says how far the space has been delivered (src/core/feed/marks.ts). Members send `Page`, and `PageRequest`
  * without `recordsMax`, to each other with these field names (src/runtime/feed/tunnel.ts), so do not rename them.
  */

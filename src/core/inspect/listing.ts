@@ -9,6 +9,8 @@
  *
  * Each yield is a *turn*, in which other work can run. A *thing* is the value of one type at a key or a field.
  */
+import { decodeMark } from '../../../crdts/deletes/mark.ts';
+import { isMarkPath } from '../../../crdts/deletes/mark-path.ts';
 import type { Engine } from '../../../crdts/engine/engine.ts';
 import { isPresent } from '../../../crdts/handles/handles.ts';
 import { valueOfFields } from '../../../crdts/lists/list-fields.ts';
@@ -371,7 +373,7 @@ export function* wholeOf(subject: Subject, key: string, { fields = [], type }: W
   return room.isSpent ? undefined : value;
 }
 
-/** One key with all its types. `things` is empty if it has only tombstones or expired records. */
+/** One key with all its types. `things` is empty if it has only tombstones, expired records and what a delete covers. */
 export interface WholeKey {
   /** The prefix of its paths. */
   readonly place: Path;
@@ -400,11 +402,12 @@ export function* wholeKeys(engine: Engine, start: Path, end: Path, nowMs: number
     if (passed === undefined || !path.startsWith(passed.place))
       passed = { place: keyPrefixOf(path), present: [], latest: undefined, recordCount: 0 };
     passed.recordCount++;
-    if (isPresent(path, entries, nowMs)) passed.present.push(path);
-    // Members move shares in the background, which makes them no writers of the key.
-    if (passed.latest !== undefined && isTransferPath(path)) return entries;
-    for (const entry of entries) if (entry.time > (passed.latest?.entry.time ?? -1)) passed.latest = { path, entry };
-    return entries;
+    const shown = engine.marks.coverAt(path)?.show(path, entries) ?? entries;
+    if (isPresent(path, shown, nowMs)) passed.present.push(path);
+    for (const entry of entries)
+      if (passed.latest === undefined || (entry.time > passed.latest.entry.time && !isUpkeep(path, entry)))
+        passed.latest = { path, entry };
+    return shown;
   };
   const cursor = new Cursor({ engine, seen }, start, end);
   while (cursor.path !== '') {
@@ -417,6 +420,10 @@ export function* wholeKeys(engine: Engine, start: Path, end: Path, nowMs: number
     yield { place, things: turn.value, fieldTypes, latest, recordCount, bytes: cursor.bytesPassed - before };
   }
 }
+
+/** Members move shares and close deletes in the background, which makes them no writers of the key. */
+const isUpkeep = (path: Path, { kind, body }: Entry): boolean =>
+  isTransferPath(path) || (kind === 'live' && isMarkPath(path) && decodeMark(body)?.kind === 'closure');
 
 /** All paths belong to the key of `map`. */
 function fieldTypesIn(map: Path, present: readonly Path[]): WholeKey['fieldTypes'] {

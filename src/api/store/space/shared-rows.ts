@@ -34,6 +34,10 @@ export class SharedRows implements FeedSource {
     return this.#source.hasCausalContext;
   }
 
+  get marks(): FeedSource['marks'] {
+    return this.#source.marks;
+  }
+
   /** Calls `action` with the cache enabled. `action` must not write. */
   during(action: () => void): void {
     this.#rows = new Map();

@@ -30,6 +30,7 @@ import {
   type FeedPage,
   type FeedPositions,
   type FeedSource,
+  reportedOf,
 } from '../../../core/replica/data/feed.ts';
 import type { WatchOptions, WatchChange, WatchItem } from '../../types/data.ts';
 import { type Cursor, cursorOf, textOf } from './cursor.ts';
@@ -315,7 +316,7 @@ function withStocksOnce(items: readonly FeedItem[]): FeedItem[] {
 /** `path` is that of any record of the stock. Throws `RecordDamaged`. */
 function stockChangeOf(source: FeedSource, map: Path, path: Path, cursor: Cursor): WatchChange {
   const scan = (start: Path, end: Path): [Path, readonly Entry[]][] =>
-    Array.from(source.records(start, end), ([each, { entries }]) => [each, entries]);
+    Array.from(source.records(start, end), ([each, row]) => [each, reportedOf(source, each, row)]);
   const { exists, amount } = new Ledger({ scan }, map);
   const { key, fields } = placeIn(path);
   return visible({

@@ -21,6 +21,9 @@
  * lists after a leaf adds prefixes, because the position may already contain the dots of the newly fetched records, and
  * a walk would skip them.
  *
+ * The mark of a row's delete (crdts/deletes/mark.ts) is never reported. It changes how the other records of its key read,
+ * though they keep their dots. So a walk that finds a mark, its tombstone, or a move that voids it, reports them all.
+ *
  * Invariant: a reader that has consumed all items before some item, and resumes from that item's position, gets every
  * state that it has not seen. It may get some twice.
  *
@@ -36,9 +39,11 @@
 import { malformed, Reader, Writer } from '../../../../crdts/encoding/bytes.ts';
 import { Clock } from '../../../../crdts/causality/clock.ts';
 import type { Actor } from '../../../../crdts/causality/dot.ts';
+import type { MarkIndex } from '../../../../crdts/deletes/mark-index.ts';
+import { isMarkPath } from '../../../../crdts/deletes/mark-path.ts';
 import type { HeldDot } from '../../../../crdts/engine/engine.ts';
 import { HearsayError } from '../../../../crdts/errors/error.ts';
-import type { Path } from '../../../../crdts/encoding/path.ts';
+import { endOfPrefix, keyPrefixOf, type Path } from '../../../../crdts/encoding/path.ts';
 import type { Entry, StoredRecord } from '../../../../crdts/records/record.ts';
 import { WIDE_DOTS } from '../../../../crdts/records/records.ts';
 import { POSITION_INTERVALS_MAX } from '../../sync/clocks/clock-bases.ts';
@@ -49,10 +54,15 @@ export interface FeedSource {
   /** See `Engine`. */
   unadvertisedUpTo(actor: Actor): number;
   readonly hasCausalContext: boolean;
+  readonly marks: Pick<MarkIndex, 'coverAt' | 'decides'>;
   read(path: Path): StoredRecord;
   records(start: Path, end: Path): Iterable<readonly [Path, StoredRecord]>;
   walk(remaining: Clock, limit: number): HeldDot[];
 }
+
+/** Returns the dots that a feed reports of a record. Throws `RecordDamaged`. */
+export const reportedOf = ({ marks }: FeedSource, path: Path, row: StoredRecord): readonly Entry[] =>
+  marks.coverAt(path)?.show(path, row.entries) ?? row.summary ?? row.entries;
 
 /** Converts between the source's clock and positions. See `ClockBases`. */
 export interface FeedPositions {
@@ -77,7 +87,7 @@ export interface FeedOptions {
   readonly bufferMax: number;
 }
 
-/** The current record at `path`. It has no live dots if it was removed. */
+/** The current record at `path`. It has no live dots if it was removed, or if a delete covers them. */
 interface StateItem {
   readonly type: 'state';
   readonly path: Path;
@@ -147,7 +157,7 @@ export class Feed {
   changed(paths: readonly Path[]): void {
     const hadMore = this.hasMore;
     for (const path of paths) {
-      if (path < this.#start || path >= this.#end || this.#hasOverflowed) continue;
+      if (path < this.#start || path >= this.#end || this.#hasOverflowed || isMarkPath(path)) continue;
       // The listing has yet to reach this path and will report its state then.
       if (this.#phase.type === 'listing' && path >= this.#phase.cursor) continue;
       this.#changed.add(path);
@@ -261,14 +271,11 @@ export class Feed {
       this.list();
       return this.read(limit, bytesMax);
     }
-    if (phase.found.length === 0) {
-      const paths = new Set(this.#source.walk(remaining, limit).map(({ path }) => path));
-      phase.found = [...paths].filter((path) => path >= this.#start && path < this.#end);
-    }
+    if (phase.found.length === 0) phase.found = this.#pathsChangedBy(this.#source.walk(remaining, limit));
     const items: FeedItem[] = [];
     let bytes = 0;
     for (const path of phase.found) {
-      if (bytes > bytesMax) break;
+      if (items.length === limit || bytes > bytesMax) break;
       this.#changed.delete(path);
       const item = this.#state(path);
       bytes += bytesOf(item);
@@ -281,6 +288,13 @@ export class Feed {
     if (phase.found.length > 0) return this.#page(items, this.#position);
     if (remaining.isEmpty) return this.#page(items, this.#goLive(mayMissDeletes ? this.#position : target));
     return this.#page(items, mayMissDeletes ? this.#position : this.#progress(phase));
+  }
+
+  #pathsChangedBy(dots: readonly HeldDot[]): Path[] {
+    const paths = new Set(dots.map(({ path }) => path).filter((path) => path >= this.#start && path < this.#end));
+    const keys = new Set([...paths].filter((path) => this.#source.marks.decides(path)).map(keyPrefixOf));
+    for (const key of keys) for (const [path] of this.#source.records(key, endOfPrefix(key))) paths.add(path);
+    return [...paths].filter((path) => !isMarkPath(path));
   }
 
   /** Returns the position after the dots walked so far, or the current one if that would be too large. */
@@ -297,7 +311,7 @@ export class Feed {
     let count = 0;
     let bytes = 0;
     for (const [path, row] of this.#source.records(phase.cursor, this.#end)) {
-      const entries = row.summary ?? row.entries;
+      const entries = reportedOf(this.#source, path, row);
       phase.cursor = `${path}\x00`;
       const item = { type: 'state', path, entries } as const;
       if (entries.some(({ kind }) => kind === 'live')) {
@@ -320,8 +334,7 @@ export class Feed {
   }
 
   #state(path: Path): StateItem {
-    const row = this.#source.read(path);
-    return { type: 'state', path, entries: row.summary ?? row.entries };
+    return { type: 'state', path, entries: reportedOf(this.#source, path, this.#source.read(path)) };
   }
 
   #page(items: readonly FeedItem[], after: Clock): FeedPage {
