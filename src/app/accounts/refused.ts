@@ -72,9 +72,9 @@ const numbers = new WeakMap<Definition, number>();
 let numberCount = 0;
 
 /**
- * Returns the refused actions of a leaf, oldest first. Changes to the rows and files that `collections` declare, under
- * any prefix, are described as such. Items survive restarts until they are dismissed. A member and a closed store list
- * none. It is safe to call in a render. Throws `InvalidOption`.
+ * Returns the refused actions of a store, oldest first. Changes to the rows and files that `collections` declare, under
+ * any prefix, are described as such. Items survive restarts until they are dismissed. A member lists only its work that has met a
+ * delete, and a closed store lists none. It is safe to call in a render. Throws `InvalidOption`.
  */
 export function refusedActions(
   store: AppStore<Write>,

@@ -273,8 +273,8 @@ export interface ReplicaData {
   readonly skippedCount: number;
   /** The write rules. Undefined on a leaf. */
   readonly rules: Rules | undefined;
-  /** A leaf's refused writes. Null on a member. */
-  readonly refusals: RefusalInbox | null;
+  /** A leaf's refused writes, and any replica's work that has met a delete. */
+  readonly refusals: RefusalInbox;
   /** What has become of a leaf's batches. Undefined on a member. */
   readonly outcomes: Outcomes | undefined;
   /** A leaf's wait for the authors of writes that members have lost. Undefined on a member. */

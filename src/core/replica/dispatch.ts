@@ -109,7 +109,7 @@ function handle(parts: Components, peer: Peer, message: Message, number: number,
     case 'refusal':
       checkIsMember(link);
       (link.refusalDots ??= new Clock()).addAll(decodeClock(message.dots));
-      return parts.roleHooks.refusals?.check(link);
+      return parts.roleHooks.refusals.check(link);
     case 'postponed':
       checkIsMember(link);
       link.postponed = { dots: decodeClock(message.dots), members: readIds(message.members) };
@@ -127,7 +127,7 @@ function handle(parts: Components, peer: Peer, message: Message, number: number,
       return;
     case 'unsettled':
       checkIsMember(link);
-      return parts.roleHooks.refusals?.unsettled(link, decodeClock(message.dots));
+      return parts.roleHooks.refusals.unsettled(link, decodeClock(message.dots));
     case 'recovery':
       checkIsMember(link);
       if (parts.core.role === 'leaf') link.window = { id: hex(message.window) };

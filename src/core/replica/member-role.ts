@@ -69,6 +69,7 @@ import { WallClock } from './checks/wall-clock.ts';
 import { WriterIds } from './leaves/writer-ids.ts';
 import { Purger } from './trash/purger.ts';
 import { DeletedBytes } from './trash/trash-quota.ts';
+import { RefusalInbox } from './outcomes/refusal-inbox.ts';
 
 export class MemberRole implements RoleHooks {
   readonly rules: Rules;
@@ -79,7 +80,7 @@ export class MemberRole implements RoleHooks {
   readonly trashNotes: TrashNotes;
   readonly purger: Purger;
   readonly recovery: Recovery;
-  readonly refusals = null;
+  readonly refusals: RefusalInbox;
   readonly expiryTurns: ExpiryTurns;
   readonly keyExpiry: KeyExpiry;
   readonly stocks: MemberStocks;
@@ -112,6 +113,7 @@ export class MemberRole implements RoleHooks {
     const { core, links, now, writing } = parts;
     this.#parts = parts;
     this.#core = core;
+    this.refusals = new RefusalInbox(core);
     this.journal = journalOf(parts);
     this.lostDeletes = new LostDeletes(core.engine.store);
     const corrupt = (path: Path): void => parts.contents.guard.corrupt(path);

@@ -68,7 +68,7 @@ export class Replica implements ReplicaCore {
   readonly changeListeners: Set<ChangeListener>;
   readonly removals: Removals;
   readonly rules: Rules | undefined;
-  readonly refusals: RefusalInbox | null;
+  readonly refusals: RefusalInbox;
   readonly outcomes: Outcomes | undefined;
   readonly authorWait: AuthorWait | undefined;
   readonly history: History | null;

@@ -135,8 +135,8 @@ export interface RoleHooks
   readonly contacts?: Contacts;
   /** Only on a leaf with a history. */
   readonly returns?: Returns | undefined;
-  /** Null on a member. */
-  readonly refusals: RefusalInbox | null;
+  /** A member gets no notices. It has only the work that has met a delete. */
+  readonly refusals: RefusalInbox;
   /** Absent on a member. */
   readonly outcomes?: Outcomes;
   /** Null on a leaf. */

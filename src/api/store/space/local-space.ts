@@ -163,7 +163,7 @@ export class LocalSpace implements SpaceBackend {
         await node.disk.limited(node.flush());
       },
       changeRefusals: async (removed, added) => {
-        node.change((replica) => replica.refusals?.change(removed, added));
+        node.change((replica) => replica.refusals.change(removed, added));
         await node.disk.limited(node.flush());
       },
       unsentDots: () => node.delivery.unsentDots(),

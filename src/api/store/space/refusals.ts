@@ -1,6 +1,6 @@
 /**
- * Reads the refused writes that a leaf has stored (src/core/replica/outcomes/refusal-inbox.ts), in whichever tab it runs. Documents,
- * undo and `hearsay/accounts` build on it. A member and a closed store have none.
+ * Reads the refused writes that a replica has stored (src/core/replica/outcomes/refusal-inbox.ts), in whichever tab it runs. Documents,
+ * undo and `hearsay/accounts` build on it. A member has only the work that has met a delete, and a closed store has none.
  */
 import { toByteString } from '../../../../crdts/encoding/bytes.ts';
 import { Clock } from '../../../../crdts/causality/clock.ts';
@@ -33,9 +33,10 @@ interface Snapshot {
 
 const NONE: Snapshot = { version: 0, dots: new Clock(), time: 0, lastWithheld: '', list: [] };
 
-export class LeafRefusals implements Refusals {
+export class StoredRefusals implements Refusals {
   readonly #context: SpaceContext;
   readonly #owner: Owner | undefined;
+  readonly #isLeaf: boolean;
   #isListed: boolean;
   #snapshot = NONE;
   /** What subscribers last heard of. */
@@ -49,7 +50,8 @@ export class LeafRefusals implements Refusals {
     this.#context = context;
     this.#owner = context.space as Owner | undefined;
     const status = this.#owner?.status();
-    this.#isListed = status?.state === 'open' && status.role === 'leaf';
+    this.#isLeaf = status?.role === 'leaf';
+    this.#isListed = status?.state === 'open';
     if (!this.#isListed) return;
     this.#owner?.on('closing', () => {
       if (this.#dismissed.length > 0) this.change(this.#dismissed.splice(0)).catch(() => {});
@@ -59,7 +61,7 @@ export class LeafRefusals implements Refusals {
   }
 
   get isOfLeaf(): boolean {
-    return this.#isListed;
+    return this.#isListed && this.#isLeaf;
   }
 
   get dots(): Clock {

@@ -10,7 +10,7 @@ import type { SharedSpace, Subscriber } from '../../access/contract.ts';
 import type { SpaceContext } from './context.ts';
 import { StoredState } from './local-state.ts';
 import { ObservedReader } from './observed-reader.ts';
-import { LeafRefusals } from './refusals.ts';
+import { StoredRefusals } from './refusals.ts';
 import { Subscribers } from './subscribers.ts';
 import { withheldOf } from './withheld-items.ts';
 
@@ -78,7 +78,7 @@ export class SharedContext implements SharedSpace {
   }
 
   get refusals(): Refusals {
-    return (this.#refusals ??= new LeafRefusals(this.#context));
+    return (this.#refusals ??= new StoredRefusals(this.#context));
   }
 
   get withheld(): Withheld {
