@@ -35,10 +35,6 @@ export interface LocalItem {
 export interface LocalItems {
   /** The titles of a collection's rows, by id (kept-titles.ts). */
   readonly titles: LocalItem & { readonly titles: [string, string][] };
-  /** The leaf's events in a collection that were saved (saved-references.ts). So are the next two. */
-  readonly saved: LocalItem & { readonly events: Dots };
-  readonly late: LocalItems['saved'];
-  readonly chunks: LocalItems['saved'];
   /** The copy of a moved row (moved-copies.ts). `isReturned`: the device has written the row again from it. */
   readonly moved: LocalItem &
     Timed & { readonly bytes: Uint8Array; readonly isComplete: boolean; readonly isReturned: boolean };

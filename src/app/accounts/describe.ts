@@ -10,6 +10,7 @@ import { check } from '../../platform/system/checks.ts';
 import { appInputOf } from '../collections/schema/conversion.ts';
 import { type Definition, isDefinition } from '../collections/schema/definition.ts';
 import { type Area, contains, definitionsIn, isSchema, rowKeysOf, type Schema } from '../collections/schema/schema.ts';
+import { asKeyDelete, markWriteOf, withoutFollowers } from './marks.ts';
 
 /** A change to one row. */
 export interface UnsavedRow {
@@ -77,9 +78,9 @@ interface Draft extends UnsavedRow {
   kind: UnsavedRow['kind'];
   readonly values: Record<string, unknown>;
   isMoved?: true;
-  /** What the write did to the row's *mark*, the register `~trashed`. */
+  /** What the write did to the register `~trashed`. A restore writes it, and so did a delete of 0.6.0. */
   trashKind?: 'delete' | 'restore';
-  /** A delete that also removes that mark is a purge. */
+  /** A delete that also removes that register is a purge of 0.6.0. */
   isMarkRemoved?: true;
 }
 
@@ -120,7 +121,7 @@ export function describe(
   const documents = new Map<string, UnsavedDocument>();
   const files = new Map<string, UnsavedFile>();
   const writes: UnsavedWrite[] = [];
-  for (const record of records) {
+  for (const record of withoutFollowers(records)) {
     const { key, type, value, isTooLarge } = record;
     const area = areas.find((each) => contains(each, key));
     const owner =
@@ -138,13 +139,14 @@ export function describe(
     const place = area === undefined ? placeOf(key, definitions) : undefined;
     const row: Draft | undefined = place && (rows.get(key) ?? { ...place.row, kind: 'update', values: {} });
     if (place !== undefined && row !== undefined && addTo(row, place.definition, record)) rows.set(key, row);
-    else writes.push(record);
+    else writes.push(asKeyDelete(record));
   }
-  const isKept = ({ key, value }: UnsavedWrite): boolean => value !== undefined || rows.get(key)?.kind !== 'delete';
+  const isGone = (key: string): boolean => ['delete', 'purge'].includes(rows.get(key)?.kind ?? '');
+  const isKept = ({ key, value }: UnsavedWrite): boolean => value !== undefined || !isGone(key);
   const isMarkerOfRow = ({ key }: UnsavedWrite): boolean =>
     key.endsWith(MARKER_KEY_END) && rows.has(key.slice(0, -MARKER_KEY_END.length));
   const isSeparate = ({ kind, owner }: UnsavedDocument | UnsavedFile): boolean =>
-    kind !== 'delete' || !owner || rows.get(`${owner.prefix}${owner.collection}/${owner.id}`)?.kind !== 'delete';
+    kind !== 'delete' || !owner || !isGone(`${owner.prefix}${owner.collection}/${owner.id}`);
   return {
     rows: Array.from(rows.values(), finished),
     documents: [...documents.values()].filter(isSeparate),
@@ -209,11 +211,12 @@ function placeOf(
 }
 
 /** Returns false if the record is not a field of the row. */
-function addTo(
-  row: Draft,
-  { columns, trash }: Definition,
-  { fields, type, element, value, isTooLarge }: UnsavedWrite,
-): boolean {
+function addTo(row: Draft, { columns, trash }: Definition, write: UnsavedWrite): boolean {
+  const { fields, type, element, value, isTooLarge } = write;
+  const marked = markWriteOf(write);
+  if (marked !== undefined) row.kind = marked === 'purge' ? 'purge' : 'delete';
+  // The values that a purge erases follow its mark.
+  if (marked !== undefined || (row.kind === 'purge' && value === undefined)) return true;
   const [field, inner = ''] = fields;
   if (fields.length === 2 && isStockField(inner)) {
     const stock = [...columns.values()].find((each) => each.storedName === field && each.type === 'stock');
@@ -255,7 +258,7 @@ class Change {
 function finished({ kind: written, trashKind, isMarkRemoved, values, isMoved, ...row }: Draft): UnsavedRow {
   if (written === 'delete' && isMarkRemoved === true) return { ...row, kind: 'purge', values: {} };
   const kind = written === 'update' && Object.keys(values).length === 0 ? (trashKind ?? written) : written;
-  const entries = Object.entries(kind === 'delete' ? {} : values).map(([name, value]) => [
+  const entries = Object.entries(kind === 'delete' || kind === 'purge' ? {} : values).map(([name, value]) => [
     name,
     value instanceof Change ? (kind === 'insert' ? value.parts.add : value.parts) : value,
   ]);

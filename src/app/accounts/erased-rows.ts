@@ -30,6 +30,7 @@ import { parentsOf } from '../collections/relations/parents.ts';
 import type { Definition, Reference } from '../collections/schema/definition.ts';
 import { checkIdIsFree } from '../collections/writing/trash.ts';
 import type { Hub } from '../live/hub.ts';
+import { deletionsHiding } from '../../core/schema/deleting.ts';
 import { isCascading, isPurged } from '../../core/schema/row-state.ts';
 import { noteWrittenBack } from '../live/written-back.ts';
 import { savedByCopy } from './saved-by-copy.ts';
@@ -54,6 +55,11 @@ const isMove = ({ references }: Definition, { kind, values }: UnsavedRow): boole
 const isReturn = (shared: SharedSpace, row: UnsavedRow): boolean =>
   row.kind === 'insert' && isReturned(shared, keyOf(row));
 
+/** Such a row needs no copy, because a restore brings it back. */
+const isInTrash = (shared: SharedSpace, row: UnsavedRow): boolean =>
+  shared.replica !== undefined &&
+  deletionsHiding({ entries: (path) => shared.replica!.read(path).entries }, keyPrefix(keyOf(row))).length > 0;
+
 /** Adds the copies of the action's erased moves and refused returns. The insert of a return stands for the rest of its copy. */
 export function withErased(
   unsaved: Unsaved,
@@ -64,7 +70,9 @@ export function withErased(
   const definitionOf = (row: UnsavedRow): Definition =>
     declared.definitions.find(({ name }) => name === row.collection)!;
   const returns = unsaved.rows.filter((row) => isReturn(shared, row));
-  const moves = lacksRow(refusal) ? unsaved.rows.filter((row) => isMove(definitionOf(row), row)) : [];
+  const moves = lacksRow(refusal)
+    ? unsaved.rows.filter((row) => isMove(definitionOf(row), row) && !isInTrash(shared, row))
+    : [];
   if (moves.length + returns.length === 0) return unsaved;
   const erased = describeCopies([...moves, ...returns], declared, shared);
   const copied = new Set(
@@ -110,7 +118,9 @@ export class Erased {
   static of(hub: Hub, definition: Definition, change: UnsavedRow): Erased | undefined {
     const { shared } = hub.source;
     const copy =
-      isMove(definition, change) || isReturn(shared, change) ? erasedIn(shared).get(keyOf(change)) : undefined;
+      (isMove(definition, change) && !isInTrash(shared, change)) || isReturn(shared, change)
+        ? erasedIn(shared).get(keyOf(change))
+        : undefined;
     return copy === undefined || copy.records.length === 0 ? undefined : new Erased(hub, definition, copy);
   }
 

@@ -1,5 +1,8 @@
 /** Names the rows that a change which was not saved concerns, finds the missing row that has caused it, and makes the change again. */
 import { HearsayError } from '../../../crdts/errors/error.ts';
+import { keyPrefix } from '../../../crdts/encoding/path.ts';
+import { areRestorable, deletionsHiding } from '../../core/schema/deleting.ts';
+import type { Table } from '../collections/reading/table.ts';
 import { hasLiveEntry } from '../../../crdts/records/record.ts';
 import { ID, ID_SUFFIX } from '../../../crdts/rows/row-layout.ts';
 import type { AppStore } from '../../api/store/app-store.ts';
@@ -26,7 +29,7 @@ import { lacksRow, type StoredRefusal } from '../../core/cluster/notices.ts';
 export interface NamedRow extends Pick<UnsavedRow, 'collection' | 'id'> {
   /** The value of the collection's `title` field. Undefined without that option, and for a missing row whose title was not kept. */
   readonly title: string | undefined;
-  /** A `hidden` row is stored, but it is in a trash or its parent is missing. The insert of an `unsaved` row was refused or withheld. */
+  /** The parent of a `hidden` row is missing. A `deleted` one may be in the trash. The insert of an `unsaved` row was refused or withheld. */
   readonly state: 'shown' | 'hidden' | 'deleted' | 'unsaved';
 }
 
@@ -94,7 +97,7 @@ export function saveAgain(
       ...values,
     });
   }
-  if (kind === 'move' || (kind !== 'insert' && !isStored)) {
+  if (kind === 'move' || (kind !== 'insert' && !isStored && !isForTrash(table, change))) {
     const why = kind === 'move' ? 'its place was not kept' : 'the row is deleted';
     throw new HearsayError('InvalidOption', `The ${kind} of ${definition.name}/${id} cannot be repeated: ${why}.`);
   }
@@ -107,12 +110,27 @@ export function saveAgain(
     if (typeof parent === 'string' && table.isMissing(column, parent))
       throw invalidRow(definition, [{ field: column.name, message: `there is no row with the id ${parent}` }]);
   }
-  if (kind === 'update') return rows.update(id, all);
+  // A listed orphan has its values already, and its counters must not be added to twice.
+  const isListed = table.hub.source.shared
+    .localState('orphan')
+    .all()
+    .some(({ key }) => key === `${definition.name}/${id}`);
+  if (kind === 'update') return rows.update(id, isListed ? withoutAdditions(definition, all) : all);
   if (isBeingRemoved(table.hub, definition, id))
     throw new HearsayError('InvalidOption', `The refusal of ${definition.name}/${id} is still arriving. Try again.`);
   // An orphan has its values already, and its stock must not be added twice. Any other row with this id is somebody else's.
   const stored = isStored ? table.get(id) : undefined;
   return stored !== undefined && isOrphan(stored) ? rows.update(id, values) : rows.insert({ ...all, id });
+}
+
+const withoutAdditions = ({ columns }: Definition, values: UnsavedRow['values']): UnsavedRow['values'] =>
+  Object.fromEntries(Object.entries(values).filter(([name]) => columns.get(name)?.type !== 'counter'));
+
+/** Whether the change is a restore or a purge that the row in the trash allows. */
+function isForTrash(table: Table, { id, kind }: UnsavedRow): boolean {
+  if ((kind !== 'restore' && kind !== 'purge') || !table.canHave(id)) return false;
+  const deletions = deletionsHiding(table.hub.source, keyPrefix(`${table.definition.name}/${id}`));
+  return kind === 'restore' ? areRestorable(deletions) : deletions.some(({ parent }) => parent === undefined);
 }
 
 /**
@@ -167,7 +185,9 @@ function explanationOf(hub: Hub, definition: Definition, change: UnsavedRow, rea
     canSaveAgain:
       kind === 'insert'
         ? row.state !== 'shown' && !(row.state === 'hidden' && isBeingRemoved(hub, definition, id))
-        : canReturn || (kind !== 'move' && !isGone && reason !== PURGED_REASON),
+        : canReturn ||
+          isForTrash(partsOf(hub, definition).table, change) ||
+          (kind !== 'move' && !isGone && reason !== PURGED_REASON),
   };
 }
 

@@ -1,6 +1,7 @@
 /** The writes of this leaf that members have refused, as live values: by action, and by record. */
 import { addToGroup } from '../../../crdts/ordered/groups.ts';
 import type { Value } from '../../../crdts/encoding/value.ts';
+import { TRASHED } from '../../../crdts/rows/row-layout.ts';
 import { batchOf, type Notice, type StoredRefusal } from '../../core/cluster/notices.ts';
 import type { Definition } from '../collections/schema/definition.ts';
 import { ORPHAN_FILE_REASON } from '../collections/relations/relations.ts';
@@ -21,6 +22,7 @@ import {
   writeOf,
 } from './describe.ts';
 import { type ErasedRows, withErased } from './erased-rows.ts';
+import { asKeyDelete, isMark, isRootWrite } from './marks.ts';
 import type { Refusals } from '../../api/access/local.ts';
 import type { SharedSpace } from '../../api/access/contract.ts';
 
@@ -56,8 +58,7 @@ export interface RefusedWrite extends Omit<Notice, 'type' | 'value'> {
 
 interface Dismissable<Item> extends Live<readonly Item[]> {
   /**
-   * Deletes an item from the device. If it is the insert of an orphan, that hidden row is then deleted everywhere, unless it
-   * was saved under a parent with a trash. A file whose row is gone is deleted too.
+   * Deletes an item from the device. An inserted row, a document or a file that a delete has missed then joins that delete.
    * Resolves when the item's removal is durable, also if the id is unknown.
    * Throws `InvalidOption` or `StorageClosed`.
    */
@@ -141,17 +142,24 @@ interface Groups {
 
 const knownGroups = new WeakMap<readonly StoredRefusal[], Groups>();
 
-/** Groups records by batch. All batches that only edit one document form one group, at the place of the first. */
+/**
+ * Groups records by batch. All batches that only edit one document form one group, at the place of the first. So do the batches
+ * of a large delete or restore.
+ */
 function groupsOf(stored: readonly StoredRefusal[]): Groups {
   const known = knownGroups.get(stored);
   if (known !== undefined) return known;
   const batches = new Map<string, StoredRefusal[]>();
   for (const each of stored) addToGroup(batches, batchOf(each.id), each);
   const groups = new Map<string, StoredRefusal[]>();
+  let previous: string | undefined;
   for (const [id, records] of batches) {
     const [{ key }] = records as [StoredRefusal];
     const isEdit = records.every((each) => each.type === 'document' && each.key === key && !isDocumentDelete(each));
-    const name = isEdit ? `/${key}` : id;
+    const hasRoot = records.some((each) => (isMark(each) || each.fields[0] === TRASHED) && isRootWrite(writeOf(each)));
+    const isSlice = !hasRoot && records.every(isMark);
+    const name: string = isEdit ? `/${key}` : isSlice ? (previous ?? id) : id;
+    if (!isSlice) previous = hasRoot ? id : undefined;
     for (const record of records) addToGroup(groups, name, record);
     batches.set(id, groups.get(name) as StoredRefusal[]);
   }
@@ -187,5 +195,12 @@ function actionOf(records: readonly StoredRefusal[], declared: Declared, shared:
 
 function refusedWriteOf(stored: StoredRefusal): RefusedWrite {
   const { id, reason, atMs, batchSize, missingCount } = stored;
-  return { id, ...inStockTerms(writeOf(stored)), reason, atMs, batchSize, ...(missingCount > 0 && { missingCount }) };
+  return {
+    id,
+    ...asKeyDelete(inStockTerms(writeOf(stored))),
+    reason,
+    atMs,
+    batchSize,
+    ...(missingCount > 0 && { missingCount }),
+  };
 }

@@ -61,11 +61,9 @@ export function partsOf(hub: Hub, definition: Definition): Parts {
     parts.held.push(partsOf(hub, reference.parent));
   }
   for (const { child } of definition.referrers) parts.held.push(partsOf(hub, child));
-  if (hub.source.isLeaf && definition.references.some(isCascading))
-    parts.held.push(new Orphans(table, new OrphanRows(table)));
-  if (hub.source.isLeaf && definition.files.length > 0) parts.held.push(new Orphans(table, new OrphanFiles(table)));
-  if (hub.source.isLeaf && definition.documents.length > 0)
-    parts.held.push(new Orphans(table, new OrphanDocuments(table)));
+  if (isPurgedWithParent) parts.held.push(new Orphans(table, new OrphanRows(table)));
+  if (definition.files.length > 0) parts.held.push(new Orphans(table, new OrphanFiles(table)));
+  if (definition.documents.length > 0) parts.held.push(new Orphans(table, new OrphanDocuments(table)));
   hub.source.shared.trash?.use({ description: outlineOf(definition) });
   declareCollection(hub.source, definition.name, () => deleterOf(partsOf(hub, definition)));
   return parts;

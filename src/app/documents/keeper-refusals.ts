@@ -141,7 +141,7 @@ export class KeeperRefusals {
 
   /** Stops if the document holds a chunk that a member has refused, or that was withheld. */
   check(): void {
-    const { key, kind, library } = this.#kept;
+    const { key } = this.#kept;
     const { dots, lastWithheld = this.#lastWithheld } = this.#refusals;
     if (lastWithheld !== this.#lastWithheld) {
       this.#lastWithheld = lastWithheld;
@@ -154,8 +154,16 @@ export class KeeperRefusals {
     const records = this.#refusals.list.filter((each) => isOfDocument(each, key));
     // The app may have dismissed the item already.
     const reason = (records.find(isHeld) ?? records.at(-1))?.reason ?? 'A member refused an edit.';
+    this.stopWithDraft(reason);
+  }
+
+  /** Stops, and returns the function that lists the whole document as unsaved. */
+  stopWithDraft(reason: string): Keep {
+    const { key, kind, library } = this.#kept;
     const draft = new Draft(this.#refusals, key, kind, reason);
-    this.#stop(reason, () => draft.keep(library.whole()));
+    const keep: Keep = () => draft.keep(library.whole());
+    this.#stop(reason, keep);
+    return keep;
   }
 
   /** Only the commit records which writes of a lost prefix were unsent. */

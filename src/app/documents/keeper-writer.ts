@@ -8,6 +8,7 @@
  */
 import type { Marker } from '../../../crdts/documents/chunk-path.ts';
 import type { Chunk, DocumentLog } from '../../../crdts/documents/document-log.ts';
+import { ROW_DELETED } from '../../core/cluster/notices.ts';
 import type { Write } from '../../runtime/node/write.ts';
 import { CHUNKS_MAX, chunksToMerge, isWasteful } from './compaction.ts';
 import type { KeeperChain } from './keeper-chain.ts';
@@ -117,17 +118,28 @@ export class KeeperWriter {
       this.#parts.chain.prepare();
       if (this.#unwritten.length > UNWRITTEN_MAX) this.#unwritten = [this.#parts.library.merge(this.#unwritten)];
       let markers: Marker[] = this.#parts.deletes.checkRoots() ? [] : ['root'];
+      if (this.#parts.deletes.isCovered) return this.#writeCovered(isUrgent);
       if (this.#parts.library.needsHistory === true && !this.#parts.keepsHistory()) markers.push('history');
       if (this.#parts.deletes.isDetached || this.#mayNeedRoom) return this.#writeWhole(markers);
-      for (let [change] = this.#unwritten; change !== undefined; [change] = this.#unwritten) {
-        this.#track(this.#parts.log.append(change, markers), change, markers, true);
-        this.#unwritten.shift();
-        markers = [];
-      }
+      this.#append(markers);
       this.#compact();
     } catch (error) {
       this.#refused(error as Error);
     }
+  }
+
+  #append(first: readonly Marker[]): void {
+    for (let markers = first; this.#unwritten.length > 0; markers = []) {
+      const change = this.#unwritten[0]!;
+      this.#track(this.#parts.log.append(change, markers), change, markers, true);
+      this.#unwritten.shift();
+    }
+  }
+
+  /** It never compacts, because the result could have the covered text. */
+  #writeCovered(isUrgent: boolean): void {
+    if (!this.#parts.deletes.isSuperseded) return this.#append([]);
+    this.#listAsUnsaved(this.#parts.refusals.stopWithDraft(ROW_DELETED), isUrgent);
   }
 
   /**

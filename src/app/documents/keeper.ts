@@ -10,7 +10,7 @@
  *
  * - A change stays in memory until it is durable. If the store refuses it, it is written again before the next one.
  * - Compaction replaces only chunks that the library has applied.
- * - After a delete, the next write is the whole document (keeper-deletes.ts).
+ * - After a delete, the next write is the whole document, unless a restore can bring back the log (keeper-deletes.ts).
  *
  * This file follows the log and connects the parts. keeper-reader.ts applies chunks, and keeper-writer.ts writes them.
  * A keeper whose document holds a refused or withheld chunk *stops* writing to the log (keeper-refusals.ts). The
@@ -88,6 +88,8 @@ export class Keeper {
     this.#reader = new KeeperReader({ ...shared, beforeApply: () => this.#deletes.checkRoots() });
     this.#deletes = new KeeperDeletes({
       ...shared,
+      store,
+      key,
       reader: this.#reader,
       writer: () => this.#writer,
       isEvicted: () => isEvicted(store, key),
@@ -206,7 +208,7 @@ export class Keeper {
     if (this.#watch === null) return;
     this.#guarded(() => {
       this.#reader.catchUp(fields);
-      if (this.#deletes.isDetached && this.#log.isEmpty) this.#deletes.reportDelete();
+      if (this.#deletes.isCovered || (this.#deletes.isDetached && this.#log.isEmpty)) this.#deletes.reportDelete();
     });
   }
 

@@ -4,11 +4,13 @@
  * used after it had stopped saving. A draft is the whole document. Chunks that a lost right has withheld count too.
  * A draft that is due to a lost right is stored as a withheld write.
  */
-import { kindOfField } from '../../../crdts/documents/chunk-path.ts';
-import { chunksAmong, DocumentLog } from '../../../crdts/documents/document-log.ts';
+import { CoveredRecords, type ReadableRecords } from '../../../crdts/deletes/covered-records.ts';
+import { supersededDeletionOf } from '../../core/schema/deleting.ts';
+import { chunksPrefix, kindOfField, markerPath } from '../../../crdts/documents/chunk-path.ts';
+import { chunksAmong } from '../../../crdts/documents/document-log.ts';
 import type { Actor, Dot } from '../../../crdts/causality/dot.ts';
 import { fieldPrefix, keyPrefix, typed } from '../../../crdts/encoding/path.ts';
-import { NO_BYTES } from '../../../crdts/records/record.ts';
+import { type Entry, NO_BYTES, ofKind } from '../../../crdts/records/record.ts';
 import { encodeValue } from '../../../crdts/types/register.ts';
 import { coversKey, prefixesFrom } from '../../core/cluster/prefixes.ts';
 import { idOf, ORPHAN_DOCUMENT_REASON, type StoredRefusal } from '../../core/cluster/notices.ts';
@@ -44,8 +46,27 @@ export function withRefusedChanges(store: DocumentStore, key: string, kind: stri
   const refused = refusedChanges(store, key, kind);
   const erased = erasedChanges(store, key, kind);
   if (refused === null && erased.length === 0) return null;
-  const stored = [...new DocumentLog(store.key(key), kind).chunks()].sort((a, b) => a.timeMs - b.timeMs);
-  return [...stored.map(({ bytes }) => bytes), ...erased, ...(refused ?? [])];
+  // In a new row with the same id, only an edit of the old document needs what the delete covers.
+  const isLifted = isOrphan(store, key) || supersededDeletionOf(accessOf(store), keyPrefix(key)) === undefined;
+  const stored = chunkEntriesIn(new CoveredRecords(accessOf(store), isLifted), key, kind);
+  return [...chunksAmong(stored.map(({ body }) => body)), ...erased, ...(refused ?? [])];
+}
+
+const isOrphan = (store: DocumentStore, key: string): boolean =>
+  refusalsAt(store).list.some((each) => isOfDocument(each, key) && each.reason === ORPHAN_DOCUMENT_REASON);
+
+/** Returns them oldest first. */
+function chunkEntriesIn(records: ReadableRecords, key: string, kind: string): Entry[] {
+  const start = chunksPrefix(typed(keyPrefix(key), 'map'), kind);
+  const all = [...records.scan(start, markerPath(start, 'history'))].flatMap(([, entries]) => ofKind(entries, 'live'));
+  return all.sort((a, b) => a.time - b.time);
+}
+
+/** Returns this replica's changes that a delete of the row has missed. They are all that is left of them after its purge. */
+function orphanChanges(store: DocumentStore, key: string, kind: string): Uint8Array[] {
+  const own = sharedOf(store).replica?.ownEvents();
+  const entries = chunkEntriesIn(accessOf(store), key, kind).filter(({ actor, n }) => own?.has(actor, n));
+  return chunksAmong(entries.map(({ body }) => body));
 }
 
 /** Returns the changes that a document had when this device moved its row, if a purge has erased that. */
@@ -68,8 +89,9 @@ export function refusedChanges(store: DocumentStore, key: string, kind: string):
     else if (value !== undefined) payloads.push(encodeValue(value));
   }
   const refused = [...chunksAmong(payloads), ...drafts];
-  if (refused.length === 0 && !records.some(({ reason }) => reason === ORPHAN_DOCUMENT_REASON)) return null;
-  return refused;
+  if (records.some(({ reason }) => reason === ORPHAN_DOCUMENT_REASON))
+    return [...orphanChanges(store, key, kind), ...refused];
+  return refused.length === 0 ? null : refused;
 }
 
 function withheldOf(store: DocumentStore, document: string, kind: string): WithheldWrite[] {

@@ -37,7 +37,7 @@ export interface ProviderEvents {
   sync: [isSynced: boolean];
   /** The same as `sync`. Editors listen for one name or the other. */
   synced: [isSynced: boolean];
-  /** The document was deleted. The next local change restores all of it, so an app may prefer to close it. */
+  /** The document was deleted. The next local change restores all of it, or is listed as unsaved if its row was deleted. So an app may prefer to close it. */
   deleted: [];
   /** `refusal` was set, and the edits that were on their way have come back. An `error` follows. */
   refused: [refusal: DocumentRefusal];

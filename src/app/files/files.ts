@@ -163,7 +163,7 @@ export class Files extends Opaque {
     const type = givenType ?? (source as Partial<Blob>).type ?? '';
     for (const [option, label] of Object.entries({ name, type }))
       check(option, label, isLabel(label) && !/\p{Cs}/u.test(label), `text of at most ${LABEL_CHARS_MAX} characters`);
-    const file = sourceOf(this.#store).isLeaf ? withOrigin(this.#store, key, randomId()) : randomId();
+    const file = withOrigin(this.#store, key, randomId());
     const draft = { file, name, type, size, hash: '', storedMs };
     const seen = this.#seen(key);
     this.#putting.set(draft.file, key);

@@ -1,5 +1,5 @@
 /**
- * Lets a leaf recognize the files that it has attached to a row (src/app/collections/orphans/orphan-files.ts). A member writes
+ * Lets a leaf, or an app on a member, recognize the files that it has attached to a row (src/app/collections/orphans/orphan-files.ts). A member writes
  * each description, so its dot does not name the leaf. The id of the file does:
  *
  *     24 random digits, then 8 for the CRC-32 of: those digits, the leaf's node id, and the key of the row

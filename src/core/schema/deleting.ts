@@ -13,7 +13,7 @@
  */
 import { Clock } from '../../../crdts/causality/clock.ts';
 import { deadlinePath } from '../../../crdts/deadlines/deadline-path.ts';
-import { Cover, coverOf, type ReadStored, storedOf } from '../../../crdts/deletes/cover.ts';
+import { Cover, coverOf, type ReadStored, ROW_ID, storedOf } from '../../../crdts/deletes/cover.ts';
 import type { ReadableRecords } from '../../../crdts/deletes/covered-records.ts';
 import { erasuresOf } from '../../../crdts/deletes/erasing.ts';
 import {
@@ -73,6 +73,17 @@ export const coverIn = (records: Pick<ReadableRecords, 'entries'>, key: Path): C
 /** Returns the deletions that hide the row. It is empty if the row is shown, or is not stored. */
 export const deletionsHiding = (records: Pick<ReadableRecords, 'entries'>, key: Path): readonly Deletion[] =>
   coverIn(records, key)?.hiding(storedIn(records)) ?? [];
+
+/** Returns the deletion of a document or file that has gone with an earlier row, if a new row has that id now. */
+export function supersededDeletionOf(records: Pick<ReadableRecords, 'entries'>, key: Path): Deletion | undefined {
+  return coverIn(records, key)?.deletions.findLast(
+    ({ id, parent }) =>
+      parent !== undefined &&
+      hasLiveEntry(records.entries(parent + ROW_ID), 0) &&
+      // Otherwise the row is restored, and the key is about to be.
+      coverIn(records, parent)?.deletions.some((each) => each.id === id),
+  );
+}
 
 /** Whether `restore` can bring back a row that these deletions hide. One that has gone with its parent returns only with that. */
 export const areRestorable = (deletions: readonly Deletion[]): boolean =>

@@ -158,9 +158,9 @@ export class FileContents {
           isListed: this.#isListed(request.key, request.file),
         };
       case 'hashes':
-        return { bytes: this.#find(request, hashListPath) };
+        return { bytes: this.#download(request, hashListPath) };
       case 'read':
-        return { bytes: this.#find(request, (blob) => chunkPath(blob, request.index)) };
+        return { bytes: this.#download(request, (blob) => chunkPath(blob, request.index)) };
       default:
         return unreachable(request);
     }
@@ -299,7 +299,7 @@ export class FileContents {
   /** Returns the edit that describes the file. Throws `WriteRefused`. */
   #checkedEdit(id: Upload, description: FileDescription, asker: Asker): Edit {
     const { key, isLoser = false, replaces = this.#isOutdated(key, description) ? [] : undefined } = id;
-    const { entries } = this.#engine.read(descriptionPath(key));
+    const entries = this.#shownAt(key);
     const rival = versionsIn(entries).find(({ file }) => file !== id.file && replaces?.includes(file) === false);
     const edit = addVersion(key, entries, description, {
       replaces,
@@ -367,7 +367,7 @@ export class FileContents {
   async #addLoser({ description, expires, ...id }: LoserRequest): Promise<void> {
     const blob = this.#ownBlob(id);
     this.#checkSize(blob, this.#uploadAt(blob), description);
-    const { entries } = this.#engine.read(descriptionPath(id.key));
+    const entries = this.#shownAt(id.key);
     const edit = addVersion(id.key, entries, description, { replaces: [], isLoser: true }, expires);
     this.#checkRules(edit, undefined);
     await this.#describe({ ...id, replaces: [] }, edit, description, undefined);
@@ -516,6 +516,13 @@ export class FileContents {
       await this.#node.write(paths.splice(0, REMOVAL_RECORDS).map(removeRecord));
   }
 
+  /** The contents of a deleted row's file are kept only for a restore. */
+  #download(id: ContentsId, pathIn: (blob: Path) => Path): Uint8Array {
+    const isMarked = this.#engine.marks.has(descriptionPath(id.key));
+    if (isMarked && !this.#isListed(id.key, id.file)) throw unavailable('The file was deleted with its row.');
+    return this.#find(id, pathIn);
+  }
+
   #find(id: ContentsId, pathIn: (blob: Path) => Path): Uint8Array {
     const start = blobsOf(id);
     for (const [blob] of this.#engine.records(start, endOfPrefix(start))) {
@@ -540,11 +547,18 @@ export class FileContents {
   }
 
   #descriptionAt(key: string): FileDescription | undefined {
-    return descriptionIn(registerValue(this.#engine.read(descriptionPath(key)).entries, Date.now()));
+    return descriptionIn(registerValue(this.#shownAt(key), Date.now()));
   }
 
   #versionsAt(key: string): FileDescription[] {
-    return versionsIn(this.#engine.read(descriptionPath(key)).entries);
+    return versionsIn(this.#shownAt(key));
+  }
+
+  /** Leaves out the descriptions that have gone with their row. */
+  #shownAt(key: string): readonly Entry[] {
+    const path = descriptionPath(key);
+    const { entries } = this.#engine.read(path);
+    return this.#engine.marks.coverAt(path)?.show(path, entries) ?? entries;
   }
 
   #isListed(key: string, file: string): boolean {

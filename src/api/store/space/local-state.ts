@@ -6,9 +6,8 @@
  *
  * Only `KINDS` knows which field of such a record holds what. Released tabs use the same ids and fields, so never change an
  * entry. A new kind needs a prefix that sorts after `g`, and `isDropped`. Otherwise those tabs would decode its value.
+ * Releases up to 0.6.0 have also stored items with the prefixes `saved-`, `late-` and `chunks-`, which nothing reads any more.
  */
-import { Clock, clockFrom } from '../../../../crdts/causality/clock.ts';
-import { Reader, Writer } from '../../../../crdts/encoding/bytes.ts';
 import { digestOf, hashOf } from '../../../../crdts/encoding/text-hashes.ts';
 import { decodeValue, encodeValue } from '../../../../crdts/types/register.ts';
 import { descriptionIn } from '../../../core/protocol/files.ts';
@@ -28,17 +27,6 @@ interface Kind<T> {
 
 const hashOfCollection = (key: string): string => [1, 2].map((seed) => hashOf(key.slice(0, -1), seed)).join('-');
 
-const clockKind = (prefix: string): Kind<LocalItems['saved']> => ({
-  prefix,
-  hashOf: hashOfCollection,
-  encode: ({ events }) => {
-    const writer = new Writer();
-    clockFrom(events).write(writer);
-    return { value: writer.finish() };
-  },
-  decode: ({ key, value }) => ({ key, events: Clock.read(new Reader(value)) }),
-});
-
 const KINDS: { readonly [K in keyof LocalItems]: Kind<LocalItems[K]> } = {
   titles: {
     prefix: 'titles-',
@@ -46,9 +34,6 @@ const KINDS: { readonly [K in keyof LocalItems]: Kind<LocalItems[K]> } = {
     encode: ({ titles }) => ({ value: encodeValue(titles) }),
     decode: ({ key, value }) => ({ key, titles: decodeValue(value) as [string, string][] }),
   },
-  saved: clockKind('saved-'),
-  late: clockKind('late-'),
-  chunks: clockKind('chunks-'),
   moved: {
     prefix: 'moved-',
     encode: ({ bytes, isComplete, isReturned, atMs }) => {

@@ -1,7 +1,7 @@
 /**
  * Remembers on a leaf the titles of the rows that it has written or referred to. An app needs them to tell the user
  * which work was not saved (src/app/accounts/explain.ts). But a write is often refused because its row was deleted, and
- * by then the store no longer has the title.
+ * after a purge the store no longer has the title.
  *
  * For example, Ann comments on the task "Buy cups" while Bob deletes that task. Her leaf has kept the title when she
  * wrote the comment. So the app can still say that her comment on "Buy cups" was not saved.
@@ -11,6 +11,9 @@
  *
  * Known limit: if two tabs add titles at the same moment, the titles of one tab may be lost.
  */
+import { CoveredRecords } from '../../../../crdts/deletes/covered-records.ts';
+import { keyPrefixOf } from '../../../../crdts/encoding/path.ts';
+import { deletionsHiding } from '../../../core/schema/deleting.ts';
 import { hasCode } from '../../../../crdts/errors/error.ts';
 import { suffixOf } from '../../../../crdts/rows/row-layout.ts';
 import { registerValue } from '../../../../crdts/types/register.ts';
@@ -64,11 +67,13 @@ export class KeptTitles {
   }
 
   /**
-   * Returns the current title if the row is stored, even if it is hidden. Otherwise returns the title that was kept, if
+   * Returns the current title if the row is stored, even if it is hidden or in the trash. Otherwise returns the title that was kept, if
    * there is one and the user may read the row.
    */
   of(id: string): string | undefined {
     if (this.#table.canHave(id) && this.#table.exists(id)) return this.#current(id);
+    const deleted = this.#table.canHave(id) ? this.#current(id, true) : undefined;
+    if (deleted !== undefined) return deleted;
     return this.#isKeeping && this.#mayRead()(id) ? (this.#unstored.get(id) ?? this.#stored().get(id)) : undefined;
   }
 
@@ -83,12 +88,14 @@ export class KeptTitles {
     this.#storeSoon();
   }
 
-  #current(id: string): string | undefined {
+  #current(id: string, isDeleted = false): string | undefined {
     const { definition, hub } = this.#table;
     if (definition.title === undefined) return undefined;
     const path = this.#table.pathOf(id) + suffixOf(definition.columns.get(definition.title)!.storedName, 'register');
     try {
-      const title = registerValue(hub.source.entries(path), Date.now());
+      if (isDeleted && deletionsHiding(hub.source, keyPrefixOf(path)).length === 0) return undefined;
+      const records = isDeleted ? new CoveredRecords(hub.source, true) : hub.source;
+      const title = registerValue(records.entries(path), Date.now());
       return typeof title === 'string' && title !== '' ? title : undefined;
     } catch (error) {
       if (hasCode(error, ['RecordDamaged', 'Malformed'])) return undefined;

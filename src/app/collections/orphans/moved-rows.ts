@@ -1,12 +1,11 @@
 /**
- * Keeps a copy (row-copy.ts) of each row that a leaf moves out of a parent that can be purged, which means erased from
- * the trash for good.
+ * Keeps a copy (row-copy.ts) of each row that a leaf moves to another parent.
  *
- * Members do not wait for offline devices before they purge, so a purge can erase a row that a device has moved to
- * safety. For example:
+ * A move saves a row from a concurrent delete of its old parent. But members wait for offline devices only during the grace
+ * period, and a forced purge does not wait at all. So a purge can erase a row that a device has moved to safety:
  *
  * 1. Ann is offline, and moves the task `t1` from the project `p1` to `p2`. Her leaf copies `t1` and its comments.
- * 2. Bob deletes `p1` and purges it. For the members, `t1` is still in `p1`, so they erase it too.
+ * 2. Bob deletes `p1` and purges it by force. For the members, `t1` is still in `p1`, so they erase it too.
  * 3. Ann connects. Her move is listed as unsaved, and the same sync removes `t1` from her leaf.
  * 4. The listed move comes with the copy (`RefusedAction.erased`), so the app can save `t1` again under `p2`.
  *

@@ -1,15 +1,15 @@
 /**
- * Finds a leaf's orphan files, for orphans.ts. Those are the files that this leaf has attached to a row, as the schema
- * declares, and whose row is gone. The delete of a row misses a file that the deleting device has not received, and
+ * Finds the orphan files, for orphans.ts. Those are the files that this replica has attached to a row, as the schema
+ * declares, and whose row is gone or an orphan. The delete of a row misses a file that the deleting device has not received, and
  * also one that is still waiting for its upload.
  *
  * For example, Ann attaches `plan.pdf` to a task while Bob deletes the task. The file's *description*, which is the
- * record that refers to its contents, survives, and Ann's leaf lists the file as unsaved. The description stays stored
- * until the app dismisses the item, because members keep the contents only as long as it exists.
+ * record that refers to its contents, survives, and Ann's leaf lists the file as unsaved. Once the app dismisses the
+ * item, the file joins Bob's delete (dismissal.ts). If the row is erased, the file is deleted.
  *
  * An app may also store a file before its row, so a missing row does not prove a delete. The file's id tells whether
- * the leaf had the row when it stored the file (../../live/file-origin.ts). If it did not, only the row's tombstone
- * shows that the row was deleted. But the tombstone may be pruned before this leaf sees it. So the leaf also lists a
+ * the leaf had the row when it stored the file (../../live/file-origin.ts). If it did not, only the row's covered `id`
+ * or its tombstone shows that the row was deleted. But those may be gone before this leaf sees them. So the leaf also lists a
  * file that still has no row after a day.
  */
 import {
@@ -27,9 +27,12 @@ import { decodeValue, encodeValue, rivals } from '../../../../crdts/types/regist
 import { digits } from '../../../core/cluster/notices.ts';
 import { descriptionIn, type FileDescription } from '../../../core/protocol/files.ts';
 import type { RecordSource } from '../../../core/schema/row-records.ts';
-import { hasId } from '../../../core/schema/row-state.ts';
+import { decidesExistence, hasId } from '../../../core/schema/row-state.ts';
 import { originOf } from '../../live/file-origin.ts';
 import { removalOfFiles } from '../../live/undo/files.ts';
+import { storedOf } from '../../../../crdts/deletes/cover.ts';
+import type { Edit } from '../../../../crdts/records/records.ts';
+import { editsOfDismissal, markBelow } from './dismissal.ts';
 import type { Orphan, OrphanFinder } from './orphans.ts';
 import { parentsOf } from '../relations/parents.ts';
 import { belongingsOf, ORPHAN_FILE_REASON } from '../relations/relations.ts';
@@ -66,8 +69,8 @@ export class OrphanFiles implements OrphanFinder {
     this.#next = this.#table.prefix;
   }
 
-  search(): Path[] {
-    if (this.#next === undefined) return [];
+  search(_: unknown, hasRoom: boolean): Path[] {
+    if (this.#next === undefined || !hasRoom) return [];
     const paths: Path[] = [];
     for (const [path] of this.#table.hub.source.scan(this.#next, endOfPrefix(this.#table.prefix)))
       if (paths.push(path) > TURN_RECORDS) break;
@@ -78,8 +81,8 @@ export class OrphanFiles implements OrphanFinder {
   suspectsAt(path: Path): string[] {
     if (isOfKey(path)) return [nameAt(path, 0)];
     const { definition, hub } = this.#table;
-    const id = path.endsWith(ID_SUFFIX) ? this.#table.idOf(path) : undefined;
-    if (id === undefined || !isAbsent(this.#table, id)) return [];
+    const id = lostRowAt(this.#table, path);
+    if (id === undefined) return [];
     return belongingsOf(definition, id)
       .flatMap((prefix) => Array.from(hub.source.scan(prefix, endOfPrefix(prefix)), ([each]) => each))
       .filter(isOfKey)
@@ -98,23 +101,32 @@ export class OrphanFiles implements OrphanFinder {
     const { definition, hub } = this.#table;
     this.undecided.delete(key);
     const id = this.#rowOf(key);
-    if (id === undefined || !isAbsent(this.#table, id)) return undefined;
-    const isDeleted = wasFound || this.#records.entries(this.#table.pathOf(id) + ID_SUFFIX).length > 0;
+    if (id === undefined || !isLost(this.#table, id)) return undefined;
+    const isDeleted = wasFound || hasHadId(this.#table, id);
     for (const entry of rivals(this.#records.entries(pathOf(key)), Date.now())) {
       const description = descriptionIn(decodeValue(entry.body));
       if (description === undefined) continue;
       const origin = originOf(hub.source.store, key, description.file);
       if (origin === undefined) continue;
       if (origin === `${definition.name}/${id}` || isDeleted || isOverdue(this.#table, entry))
-        return orphanOf(key, entry, description);
+        return { ...itemOf(key, entry, description), removal: () => this.#removal(key, id, entry, description) };
       this.undecided.add(key);
     }
     return undefined;
   }
 
-  /** The item has only the file's description, so it is of no use once the file is deleted or has its row again. */
-  staysListed(): boolean {
-    return false;
+  #removal(key: string, id: string, entry: Entry, { file }: FileDescription): Edit[] {
+    const { definition, hub } = this.#table;
+    if (this.#table.exists(id)) return [];
+    const mark = markBelow(hub.source, `${definition.name}/${id}`);
+    if (mark !== undefined)
+      return editsOfDismissal(
+        hub.source,
+        keyPrefix(key),
+        mark,
+        ({ actor, n }) => actor === entry.actor && n === entry.n,
+      );
+    return [removalOfFiles(pathOf(key), hub.source.access.entries(pathOf(key)), (each) => each.file === file)];
   }
 
   /**
@@ -134,26 +146,39 @@ export function isAbsent({ definition, hub }: Table, id: string): boolean {
   return records.holds?.(`${definition.name}/${id}`) !== false && !hasId(records, definition, id);
 }
 
+/** Whether the row is absent or an orphan. One that only the trash of 0.6.0 hides is not. */
+export function isLost({ definition, hub }: Table, id: string): boolean {
+  return parentsOf(hub).isMissing(definition, id) && !parentsOf(hub).isInTrash(definition, id);
+}
+
+/** Returns the id of the row that a change of this record may have made lost. */
+export function lostRowAt(table: Table, path: Path): string | undefined {
+  const id = decidesExistence(table.definition, path.slice(endOfName(path, 0) + 1)) ? table.idOf(path) : undefined;
+  return id !== undefined && isLost(table, id) ? id : undefined;
+}
+
+/** Whether the row's `id` is stored, also covered, or has left a tombstone. */
+export const hasHadId = (table: Table, id: string): boolean =>
+  storedOf(table.hub.source.entries(table.pathOf(id) + ID_SUFFIX)).length > 0;
+
 /**
  * Whether a write has waited long enough for its row. The leaf must also be in sync, because otherwise it may lack a
  * row that the members have.
  */
 export const isOverdue = ({ hub }: Table, { time }: Entry): boolean =>
-  Date.now() - time / 1_000 >= ROW_WAIT_MS && hub.source.store.status().sync === 'in sync';
+  Date.now() - time / 1_000 >= ROW_WAIT_MS && (!hub.source.isLeaf || hub.source.store.status().sync === 'in sync');
 
 const pathOf = (key: string): Path => typed(keyPrefix(key), 'register');
 
 /** Whether the path is the register of a whole key, which is where the description of a file is stored. */
 const isOfKey = (path: Path): boolean => endOfName(path, 0) === path.length - 1 && typeOf(path) === 'register';
 
-function orphanOf(key: string, { time }: Entry, description: FileDescription): Orphan {
+function itemOf(key: string, { time }: Entry, description: FileDescription): Orphan {
   const { file } = description;
-  const path = pathOf(key);
   return {
     // The name has the file's id where other orphans have an actor, so that two files never share an item.
     name: `${digits(time)}-${file.slice(0, 16)}-${digits(0)}`,
     reason: ORPHAN_FILE_REASON,
     records: () => [{ key, fields: [], type: 'register', element: NO_BYTES, value: encodeValue(description) }],
-    removal: (host) => [removalOfFiles(path, host.entries(path), (each) => each.file === file)],
   };
 }

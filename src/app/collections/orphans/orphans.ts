@@ -1,12 +1,11 @@
 /**
- * Lists a leaf's orphans as unsaved, so that the app can offer that work to the user again. Read this file first in
+ * Lists a replica's orphans as unsaved, so that the app can offer that work to the user again. Read this file first in
  * this folder. docs/reference/DELETES.md specifies the behaviour that apps see.
  *
- * A delete removes only what its replica has seen. So a concurrent write survives, but nothing shows it if the row that
+ * A delete covers only what its replica has seen. So a concurrent write survives, but nothing shows it if the row that
  * it belongs to is gone. Such a write is an *orphan*. There are three kinds, and each has an `OrphanFinder`: rows whose
  * parent is missing (orphan-rows.ts), and files and documents whose row is missing (orphan-files.ts,
- * orphan-documents.ts). With write rules, a member that already has the delete refuses such a write. This folder
- * handles the writes that a member has accepted.
+ * orphan-documents.ts). Each leaf and member lists its own.
  *
  * For example:
  *
@@ -15,16 +14,16 @@
  * 3. Ann connects. A member accepts `c7`, and Ann receives the delete. Every replica now stores `c7`, but hides it.
  * 4. Ann's leaf finds that its own row has lost its parent. It adds the row, with the text "Done?", to its list of
  *    refusals, where the app reads it as an item of `refusedActions`.
- * 5. Ann copies her text, and the app dismisses the item. Her leaf then deletes `c7`.
+ * 5. Ann copies her text, and the app dismisses the item. Her leaf then adds `c7` to Bob's delete (dismissal.ts).
  *
  * So an orphan goes through these states:
  *
  *     found ──members have all writes of this leaf──▶ listed ──the app dismisses it──▶ removed
  *                                                       ├──it is edited──▶ listed anew
- *                                                       └──the parent returns──▶ no longer listed
+ *                                                       └──it shows again, or a delete covers it──▶ no longer listed
  *
  * An orphan is never removed before the app has dismissed it, because its parent may only be late, as during an import.
- * A dismissed orphan is absent from the list, just like one that was never listed. To tell the two apart, the leaf
+ * A dismissed orphan is absent from the list, just like one that was never listed. To tell the two apart, the replica
  * stores a *receipt* in its local state whenever it lists an orphan. Every step is derived from stored state, so any
  * tab can take it, also after a restart.
  *
@@ -32,10 +31,9 @@
  * orphaned, and `#examine` looks at each suspect.
  *
  * The folder also has other protections against deletes. unsent-moves.ts makes the delete of a row depend on the moves
- * out of that row. moved-rows.ts and undone-moves.ts rescue a moved row from a purge of the trash. kept-titles.ts
+ * out of that row. moved-rows.ts and undone-moves.ts rescue a moved row from a forced purge. kept-titles.ts
  * remembers what deleted rows were called.
  */
-import type { Host } from '../../../../crdts/handles/host.ts';
 import type { Path } from '../../../../crdts/encoding/path.ts';
 import { hashOf } from '../../../../crdts/encoding/text-hashes.ts';
 import type { Edit } from '../../../../crdts/records/records.ts';
@@ -77,8 +75,8 @@ export interface Orphan {
   readonly reason: string;
   /** Returns the values that are listed as unsaved. There is at least one. */
   readonly records: () => OrphanRecord[];
-  /** Returns the edits that delete the orphan once it is dismissed. Absent if the orphan must stay stored. */
-  readonly removal?: (host: Host<unknown>) => Edit[];
+  /** Returns the edits that remove the orphan once it is dismissed. Absent, or none, while it must stay stored. */
+  readonly removal?: () => Edit[];
 }
 
 /** Finds one kind of orphan in one collection. The finder chooses the ids, such as a row's id or a file's key. */
@@ -87,9 +85,9 @@ export interface OrphanFinder {
   restart(replica: ReplicaReader): void;
   /**
    * Returns the next paths of that search, if any. It is called in every turn, before `find`, so a finder can also
-   * refresh its state here.
+   * refresh its state here. It returns none unless `hasRoom`.
    */
-  search(replica: ReplicaReader): Path[];
+  search(replica: ReplicaReader, hasRoom: boolean): Path[];
   /** Whether the search has more paths to return. */
   readonly isSearching: boolean;
   /** Returns the ids of everything that a change of the record at `path` may have turned into an orphan. */
@@ -105,15 +103,6 @@ export interface OrphanFinder {
   find(id: string, wasFound: boolean): Orphan | undefined;
   /** The ids for which `find` may return an orphan later, even if no record changes. They are examined periodically. */
   readonly undecided?: ReadonlySet<string>;
-  /** Whether the listed item stays although `find` no longer returns its orphan. */
-  staysListed(id: string, receipt: Receipt): boolean;
-  /** True while the finder has seen writes that it has not yet recorded as saved, and so waits for `markSaved`. */
-  readonly hasNews?: boolean;
-  /**
-   * Lets the finder record which writes are saved (saved-references.ts). It is called when every suspect has been
-   * examined, members have all writes of this leaf, and this leaf has all of theirs.
-   */
-  markSaved?(): void;
 }
 
 export class Orphans {
@@ -190,13 +179,14 @@ export class Orphans {
       else this.#suspect(paths);
       this.#areReceiptsDue = true;
     });
-    this.#suspect(this.#finder.search(replica));
+    // A search finds suspects faster than they are examined.
+    this.#suspect(this.#finder.search(replica, this.#suspects.size < TURN_SUSPECTS));
     for (const id of this.#areReceiptsDue ? receipts.keys() : []) this.#suspects.add(id);
     // A receipt may be gone before the list of refusals has reported that change.
     for (const id of this.#withReceipt) if (!receipts.has(id)) this.#suspects.add(id);
     this.#withReceipt = [...receipts.keys()];
     this.#areReceiptsDue = false;
-    const isDecided = (): boolean => this.#source.store.status().leaf?.onlyHere === 0;
+    const isDecided = (): boolean => !this.#source.isLeaf || this.#source.store.status().leaf?.onlyHere === 0;
     const mayList = this.#waiting.size > 0 && isDecided();
     for (const id of mayList ? this.#waiting : []) this.#suspects.add(id);
     let left = TURN_SUSPECTS;
@@ -210,13 +200,6 @@ export class Orphans {
       this.#undecidedTimer = idle(setTimeout(this.#recheckUndecided, UNDECIDED_MS));
     if (this.#suspects.size > 0 || this.#finder.isSearching) this.#schedule('soon');
     else if (this.#waiting.size > 0) this.#schedule(isDecided() ? 'soon' : 'later');
-    else if (this.#finder.hasNews === true) this.#awaitSync();
-  }
-
-  #awaitSync(): void {
-    const { sync, leaf } = this.#source.store.status();
-    if (sync === 'in sync' && leaf?.onlyHere === 0) this.#finder.markSaved?.();
-    else this.#schedule('later');
   }
 
   readonly #recheckUndecided = (): void => {
@@ -254,9 +237,9 @@ export class Orphans {
    * Moves one suspect to its next state (see the header). `mayList` says that members have all writes of this leaf.
    *
    * - Without a receipt, an orphan is listed, or waits until it may be.
-   * - With a receipt but no orphan, the item and the receipt are removed, unless the item `staysListed`.
+   * - With a receipt but no orphan, the item and the receipt are removed.
    * - If the orphan differs from its receipt, it was edited, and is listed anew.
-   * - If it matches its receipt and its item is gone, the app has dismissed it, and it is deleted.
+   * - If it matches its receipt and its item is gone, the app has dismissed it, and it is removed.
    */
   #examine(id: string, receipt: Receipt | undefined, mayList: boolean): void {
     const orphan = this.#finder.find(id, receipt !== undefined || this.#waiting.has(id));
@@ -268,7 +251,6 @@ export class Orphans {
     }
     const listed = this.#refusals.between(`${receipt.name}-`, `${receipt.name}.`).map((each) => each.id);
     const stored = [this.#state.idOf(receipt), ...listed];
-    if (orphan === undefined && listed.length > 0 && this.#finder.staysListed(id, receipt)) return;
     if (orphan === undefined) return this.#change(stored, []);
     const current = listingOf(orphan);
     if (current.receipt.name !== receipt.name || current.receipt.digest !== receipt.digest)
@@ -297,10 +279,9 @@ export class Orphans {
   }
 
   #remove({ removal }: Orphan): void {
-    if (removal === undefined) return;
-    const host = this.#source.access;
     try {
-      unrecorded(this.#source, () => host.write(removal(host))).catch(() => {});
+      const edits = removal?.() ?? [];
+      if (edits.length > 0) unrecorded(this.#source, () => this.#source.access.write(edits)).catch(() => {});
     } catch {
       // The user may have lost the right to write the orphan's key. The orphan then stays stored.
     }

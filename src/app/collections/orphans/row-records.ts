@@ -4,7 +4,7 @@
  */
 import { isPresent } from '../../../../crdts/handles/host.ts';
 import { endOfPrefix, parsePath, type Path } from '../../../../crdts/encoding/path.ts';
-import { NO_BYTES } from '../../../../crdts/records/record.ts';
+import { type Entry, NO_BYTES } from '../../../../crdts/records/record.ts';
 import { EDITED, ORDER } from '../../../../crdts/rows/row-layout.ts';
 import { counterValue } from '../../../../crdts/types/counter.ts';
 import { encodeValue, rivals } from '../../../../crdts/types/register.ts';
@@ -14,11 +14,12 @@ import type { OrphanRecord } from './orphans.ts';
 /**
  * Returns the values under `start`, which is the path of a row's map or of one field. It leaves out the row's position
  * in a manual order, its mark `~edited`, and its stocks. Of concurrent values in a register, it returns the one that
- * wins.
+ * wins. With `isListed`, it reads only those dots.
  */
-export function recordsUnder(table: Table, start: Path): OrphanRecord[] {
+export function recordsUnder(table: Table, start: Path, isListed?: (entry: Entry) => boolean): OrphanRecord[] {
   const nowMs = Date.now();
-  return [...table.hub.source.scan(start, endOfPrefix(start))].flatMap(([path, entries]) => {
+  return [...table.hub.source.scan(start, endOfPrefix(start))].flatMap(([path, all]) => {
+    const entries = isListed === undefined ? all : all.filter((entry) => entry.kind !== 'live' || isListed(entry));
     const { key, fields, type, element } = parsePath(path);
     if (fields.length > 1 || fields[0] === EDITED || fields[0] === ORDER || !isPresent(path, entries, nowMs)) return [];
     const value =

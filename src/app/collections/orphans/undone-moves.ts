@@ -8,7 +8,7 @@
  *
  * 1. Ann moves the task `t1` from the project `p2` to `p1`, and a member saves that.
  * 2. She goes offline and undoes the move, so that she sees `t1` in `p2` again.
- * 3. Bob deletes `p1` and purges it, which erases `t1` too.
+ * 3. Bob deletes `p1` and purges it by force, which erases `t1` too.
  * 4. Ann connects, and `t1` is gone although `p2` still exists. So her leaf lists the move to `p2`.
  *
  * At the time of such a move, the leaf stores an *item* for it in its local state. When the leaf is next in sync, it
@@ -17,9 +17,11 @@
  * Known limit: the leaf cannot tell why the row is gone. So the move is also listed if another device deliberately
  * erases the row within seconds of the move.
  */
-import { endOfName, nameAt, type Path } from '../../../../crdts/encoding/path.ts';
+import { endOfName, keyPrefix, nameAt, type Path } from '../../../../crdts/encoding/path.ts';
 import { digestOf } from '../../../../crdts/encoding/text-hashes.ts';
 import { ID_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
+import { isMarkPath } from '../../../../crdts/deletes/mark-path.ts';
+import { deletionsHiding } from '../../../core/schema/deleting.ts';
 import { digits } from '../../../core/cluster/notices.ts';
 import { hasId, isCascading, parentIdOf, suffixOfReference } from '../../../core/schema/row-state.ts';
 import { lacksRow, type StoredRefusal } from '../../../core/cluster/notices.ts';
@@ -111,11 +113,12 @@ export class UndoneMoves {
     return lacksRow(refusal) && this.#referenceOf(refusal.fields[0]) !== undefined;
   }
 
-  /** Whether the moved row is gone, although the parent to which it was moved is still stored. */
+  /** Whether the moved row is erased, although the parent to which it was moved is still stored. */
   #isErased(item: Item): boolean {
     const { definition, hub } = this.#table;
     const parent = this.#referenceOf(item.field)?.parent;
     if (parent === undefined || !isAbsent(this.#table, item.key.slice(definition.name.length + 1))) return false;
+    if (deletionsHiding(hub.source, keyPrefix(item.key)).length > 0) return false;
     return hasId(parentsOf(hub).records, parent, item.parent);
   }
 
@@ -125,9 +128,11 @@ export class UndoneMoves {
 
   readonly #wake = (): void => void this.decide(Number.POSITIVE_INFINITY).catch(ignore);
 
-  /** Drops the item of a row that this tab erases itself, because the user wants that row gone. */
+  /** Drops the item of a row that this tab deletes itself, because the user wants that row gone. */
   readonly #written = (before: ReadonlyMap<Path, unknown>): void => {
-    const keys = [...before.keys()].filter((path) => path.endsWith(ID_SUFFIX)).map((path) => nameAt(path, 0));
+    const keys = [...before.keys()]
+      .filter((path) => path.endsWith(ID_SUFFIX) || isMarkPath(path))
+      .map((path) => nameAt(path, 0));
     const { name } = this.#table.definition;
     const erased = keys.filter((key) => this.undecided.has(key) && !this.#table.exists(key.slice(name.length + 1)));
     const items = erased.map((key) => this.undecided.get(key)!);

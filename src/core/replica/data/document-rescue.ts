@@ -16,6 +16,9 @@
  * The replica that wrote a surviving chunk restores the document. Because that replica may stay offline, any member
  * that is left with chunks but no root marker restores it too.
  *
+ * The delete of a row only covers the chunks of its documents (crdts/deletes/mark.ts), so it needs no rescue. Covered chunks are
+ * never written again, because that would undo their purge.
+ *
  * A chunk may appear to survive although the peer has deleted it too. This happens if the peer has already dropped the
  * chunk's tombstone: the chunk is then removed here only when the anti-entropy round completes. So if the peer has seen
  * all the surviving chunks, this replica waits until it has all of the peer's events before it decides whether to
@@ -24,6 +27,9 @@
  */
 import { documentOf, isMarker, markerPath } from '../../../../crdts/documents/chunk-path.ts';
 import type { Clock } from '../../../../crdts/causality/clock.ts';
+import { isBelongingOf } from '../../../../crdts/deletes/cover.ts';
+import { type Deletion, deletionsIn } from '../../../../crdts/deletes/mark.ts';
+import { isMarkPath } from '../../../../crdts/deletes/mark-path.ts';
 import type { Edit } from '../../../../crdts/engine/engine.ts';
 import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { endOfPrefix, type Path } from '../../../../crdts/encoding/path.ts';
@@ -66,6 +72,8 @@ export class DocumentRescue {
   /** While a message is applied: what it removes, by document, and the names of the chunks that it adds. */
   readonly #removed = new Map<Path, Held[]>();
   readonly #added = new Set<string>();
+  /** The deletions whose marks the message removes. A purge's removals may arrive in any order. */
+  #ended: Deletion[] = [];
   #isReceiving = false;
 
   constructor(core: Core, parts: RescueParts) {
@@ -80,17 +88,22 @@ export class DocumentRescue {
       apply();
       this.#isReceiving = false;
       let awaited: Clock | undefined;
-      for (const [document, removed] of this.#removed)
-        this.#note(document, removed, link, (awaited ??= link.peer.ahead.clone()));
+      for (const [document, all] of this.#removed) {
+        const removed = all.filter((held) => !this.#isCovered(held));
+        if (removed.length > 0) this.#note(document, removed, link, (awaited ??= link.peer.ahead.clone()));
+      }
     } finally {
       this.#isReceiving = false;
       if (this.#removed.size > 0) this.#removed.clear();
+      if (this.#ended.length > 0) this.#ended = [];
       if (this.#added.size > 0) this.#added.clear();
     }
     if (this.#waitingBytes > WAITING_BYTES_MAX) this.sweep(true);
   }
 
   changed(path: Path, before: StoredRecord, after: StoredRecord): void {
+    if (this.#isReceiving && isMarkPath(path))
+      this.#ended.push(...deletionsIn(before.entries).filter(({ parent }) => isBelongingOf(path, parent)));
     const document = this.#isReceiving ? documentOf(path) : null;
     if (document === null || this.#parts.isDeletedHere(path)) return;
     const [had, has] = [before, after].map(({ entries }) => new Set(entries.map(nameOf))) as [Set<string>, Set<string>];
@@ -111,6 +124,11 @@ export class DocumentRescue {
         continue;
       addToGroup(this.#removed, document, { path, entry });
     }
+  }
+
+  #isCovered({ path, entry }: Held): boolean {
+    if (this.#core.engine.marks.coverAt(path)?.covers(entry) === true) return true;
+    return this.#ended.some(({ seen }) => seen.has(entry.actor, entry.n));
   }
 
   #note(document: Path, removed: readonly Held[], { peer }: Link, awaited: Clock): void {
@@ -149,7 +167,10 @@ export class DocumentRescue {
 
   #liveIn(document: Path): Held[] {
     return [...this.#core.engine.records(document, endOfPrefix(document))].flatMap(([path, { entries }]) =>
-      ofKind(entries, 'live').map((entry) => ({ path, entry })),
+      ofKind(this.#core.engine.marks.coverAt(path)?.show(path, entries) ?? entries, 'live').map((entry) => ({
+        path,
+        entry,
+      })),
     );
   }
 

@@ -8,7 +8,6 @@ import { ID_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
 import { eraserOf } from '../../../../src/api/http/data/rows/cascade.ts';
 import { refusedActions } from '../../../../src/app/accounts/index.ts';
 import { collection, defineCollection, defineRules, defineSchema, ref } from '../../../../src/app/collections/index.ts';
-import { SavedReferences } from '../../../../src/app/collections/orphans/saved-references.ts';
 import { outlineOf } from '../../../../src/app/collections/schema-description/outline.ts';
 import { HearsayProvider, refusedDocument } from '../../../../src/app/documents/yjs.ts';
 import { undoHistory } from '../../../../src/app/live/index.ts';
@@ -178,35 +177,6 @@ async function listedKeysOn(store: Store): Promise<string[]> {
   await until(() => keys().includes(probe));
   return keys().filter((key) => key !== probe);
 }
-
-test('a saved document that a delete of the key leaves is not listed, but a concurrent edit is', async () => {
-  const { member, proxy, openUser } = await setUp();
-  const ann = await openUser('ann');
-  for (const id of ['saved', 'edited', 'new']) await collection(ann, tasks).insert({ id });
-  await Promise.all(['saved', 'edited'].map((id) => type(ann, 'Tea', `tasks/${id}/body`)));
-  const { shared } = hostOf(ann);
-  const saved = new SavedReferences(shared, 'tasks', 'chunks');
-  const written = clockFrom(shared.replica!.ownEvents());
-  await until(() => saved.load() && saved.events.contains(written));
-  proxy.cut();
-  for (const id of ['edited', 'new']) await type(ann, 'Milk', `tasks/${id}/body`);
-  for (const id of ['saved', 'edited', 'new']) await member.delete(`tasks/${id}`);
-  proxy.mend();
-  await until(() => !ann.has('tasks/new'));
-  expect((await listedKeysOn(ann)).sort()).toEqual(['tasks/edited/body', 'tasks/new/body']);
-});
-
-test('a document that was left before the device first used the collection is not listed', async () => {
-  const { member, proxy } = await setUp();
-  const ann = await openLeaf(proxy.url, { token: tokenOf('ann') });
-  await type(ann, ' and cake');
-  await until(() => ann.status().device?.isSaved === true);
-  await member.delete('tasks/a');
-  await until(() => !ann.has('tasks/a'));
-  const realNow = Date.now;
-  vi.spyOn(Date, 'now').mockImplementation(() => realNow() + DAY_MS);
-  expect(await listedKeysOn(ann)).toEqual([]);
-});
 
 test("dismissing removes a member's chunks, although its node record arrived after them", async () => {
   const { member, proxy, openUser, remove } = await setUp();

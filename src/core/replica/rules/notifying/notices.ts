@@ -12,6 +12,7 @@
 import { type Clock, clockOf } from '../../../../../crdts/causality/clock.ts';
 import { crc32 } from '../../../../../crdts/encoding/crc32.ts';
 import type { Dot } from '../../../../../crdts/causality/dot.ts';
+import { isMarkPath } from '../../../../../crdts/deletes/mark-path.ts';
 import type { Engine } from '../../../../../crdts/engine/engine.ts';
 import { endOfPrefix, parsePath, type Path } from '../../../../../crdts/encoding/path.ts';
 import { type Entry, NO_BYTES, ofKind, type StoredRecord, TOMBSTONE } from '../../../../../crdts/records/record.ts';
@@ -272,6 +273,8 @@ function recordsOf(changes: readonly Change[], nowMs: number): RefusedRecord[] {
       isAfterReset ? Number(counterValue(ofKind(own, 'live'))) : Number(newValue) - Number(oldValue ?? 0);
     const value = isAddition ? amount() : written;
     const chunk = type === 'document' ? ofKind(change.added, 'live').at(-1)?.body : undefined;
+    // The marks of a key are concurrent values, and the winner may be that of another delete.
+    const mark = isMarkPath(change.path) ? event.body : undefined;
     return [
       {
         // Events of other batches may have come along in the same records.
@@ -281,7 +284,7 @@ function recordsOf(changes: readonly Change[], nowMs: number): RefusedRecord[] {
         type,
         slot: type === 'document' ? (parsePath(change.path).fields.at(-1) as string) : '',
         element: element === undefined ? NO_BYTES : encodeValue(element),
-        value: chunk ?? (value === undefined ? NO_BYTES : encodeValue(value)),
+        value: chunk ?? mark ?? (value === undefined ? NO_BYTES : encodeValue(value)),
         isDropped: false,
       },
     ];
