@@ -18,7 +18,8 @@ import { outlineOf } from './schema-description/outline.ts';
 import { Table } from './reading/table.ts';
 import { UnsentMoves } from './orphans/unsent-moves.ts';
 import { declareCollection, type RowDeleter } from '../live/row-keys.ts';
-import { editsOfRowDelete } from './writing/row-delete.ts';
+import { RETENTION_MS } from '../../core/schema/deleting.ts';
+import { deleteSourceOf, editsOfRowDelete } from './writing/row-delete.ts';
 import { checkReturnedRow } from './relations/constraints.ts';
 
 export interface Parts {
@@ -70,7 +71,9 @@ export function partsOf(hub: Hub, definition: Definition): Parts {
 }
 
 const deleterOf = (parts: Parts): RowDeleter => ({
-  editsOfDelete: (id) => editsOfRowDelete(parts, id),
+  editsOfDelete: (id, records) => editsOfRowDelete(parts, id, records),
+  records: deleteSourceOf(parts.table.hub.source),
+  retentionMs: parts.table.definition.trash?.retentionMs ?? RETENTION_MS,
   checkReturned: (id, isRoot) => checkReturnedRow(parts, id, isRoot),
 });
 

@@ -3,13 +3,17 @@
  * first used in a store. src/app/collections/schema/definition.ts describes how a row is stored.
  */
 import { endOfName, nameAt, type Path } from '../../../crdts/encoding/path.ts';
+import type { DeleteSource } from '../../core/schema/deleting.ts';
 import type { Source } from './source.ts';
 import type { Edit } from '../../../crdts/records/records.ts';
 
 /** What undo and `store.delete` need of a collection. */
 export interface RowDeleter {
-  /** Returns the edits of a delete (src/core/schema/deleting.ts), or none if there is no such row. */
-  editsOfDelete(id: string): Edit[];
+  /** Returns the edits of a delete (src/core/schema/deleting.ts), or none if there is no such row. The marks list what `records` has. */
+  editsOfDelete(id: string, records?: DeleteSource): Edit[];
+  readonly records: DeleteSource;
+  /** How long a delete can be undone. */
+  readonly retentionMs: number;
   /** Call inside the batch that restores the row. Throws `InvalidRow` if a unique value is taken, or if the root's parent is missing. */
   checkReturned(id: string, isRoot: boolean): void;
 }

@@ -56,9 +56,8 @@ export function deleteSourceOf(source: Source): DeleteSource {
 }
 
 /** Returns the edits that delete a row with its documents, files and cascading children, and clear the other references to them all. */
-export function editsOfRowDelete(parts: Parts, id: string): Edit[] {
+export function editsOfRowDelete(parts: Parts, id: string, source = deleteSourceOf(parts.table.hub.source)): Edit[] {
   const { definition, hub } = parts.table;
-  const source = deleteSourceOf(hub.source);
   if (!existsAt(source, `${definition.name}/${id}`)) return [];
   const rows = { ...rowsIn(source), holds: parentsOf(hub).records.holds!, known: nothingKnown() };
   let writable: readonly Path[] | undefined;

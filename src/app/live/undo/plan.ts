@@ -7,44 +7,70 @@
  *
  *     others have since deleted it, or inserted the row         it stays as it is
  *     the step created it, and others have since changed it     it stays as it is
- *     the step deleted a row                                    it returns whole, with any concurrent edits
+ *     the step deleted a row                                    it returns with any concurrent edits, unless its id is in use
  *     the step moved a row, and its former parent is missing    it stays where it is
  *
  * Others also change a row by adding a key under its own, such as an attachment in `tasks/7/files/`, or a reference to
  * it.
  *
- * Two kinds of step are reverted whole or not at all. One has changed the amount of a stock: otherwise an order could
- * stay while its items return to the stock. The other is a cascade that is being redone (`#splitsCascade`).
+ * A step that has changed the amount of a stock is reverted whole or not at all. Otherwise an order could stay while its
+ * items return to the stock.
+ *
+ * The plan reads the records as they will be once the step's deleted rows are restored (`Undeleted` in rows.ts).
  *
  * undo.ts defines *batch* and *step*, and introduces Ann and Bob. stocks.ts explains the *generations* of a stock and
  * their flags. crdts/rows/row-layout.ts has a row's fields `~edited` and `~trashed`.
  */
 import type { Dots } from '../../../../crdts/causality/clock.ts';
 import type { Dot } from '../../../../crdts/causality/dot.ts';
-import { isPresent, removalOf } from '../../../../crdts/handles/host.ts';
+import { storedOf } from '../../../../crdts/deletes/cover.ts';
+import { type Deletion, isRestorable } from '../../../../crdts/deletes/mark.ts';
+import { removalOf } from '../../../../crdts/handles/host.ts';
 import { AT, ITEM, TO } from '../../../../crdts/lists/list-fields.ts';
 import { fieldPrefix, nameAt, type Path, typeOf } from '../../../../crdts/encoding/path.ts';
 import { isPosition } from '../../../../crdts/lists/positions.ts';
 import { type Entry, ofKind } from '../../../../crdts/records/record.ts';
 import type { Edit } from '../../../../crdts/records/records.ts';
 import { restoreCounter, restoreRival, restoreValue, takeBack } from '../../../../crdts/records/restore.ts';
-import { EDITED_SUFFIX, isTrashMark, TRASHED_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
-import { generationAt, isSeal } from '../../../../crdts/stocks/stock-records.ts';
-import { isEntered, justBefore } from '../../../../crdts/causality/timestamp.ts';
-import { addToCounter, counterValue, isCounterPresent, isSummary } from '../../../../crdts/types/counter.ts';
-import { decodeValue, registerValue, rivals, setRegister, writeTombstone } from '../../../../crdts/types/register.ts';
+import { EDITED_SUFFIX, ID_SUFFIX, isTrashMark, TRASHED_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
+import { coverIn } from '../../../core/schema/deleting.ts';
+import { isEntered } from '../../../../crdts/causality/timestamp.ts';
+import { addToCounter, counterValue, isSummary } from '../../../../crdts/types/counter.ts';
+import { byPrecedence, decodeValue, registerValue, rivals, writeTombstone } from '../../../../crdts/types/register.ts';
 import { turnOn } from '../../../../crdts/types/toggle.ts';
 import type { Write } from '../../../runtime/node/write.ts';
 import { type DeletedDocument, deleteDocumentAgain, restoreDocument } from '../deleted-documents.ts';
 import { hubOf } from '../hub.ts';
+import { rowAt } from '../row-keys.ts';
 import type { Source } from '../source.ts';
 import { expandSummary } from './counters.ts';
 import { type FileChange, fileIn } from './files.ts';
+import type { RowReversals } from './row-writes.ts';
+import {
+  amountsIn,
+  type Deleted,
+  type Inserted,
+  isShown,
+  keyOf,
+  recordsOf,
+  type RowChange,
+  Undeleted,
+} from './rows.ts';
 import type { Stacks } from './stacks.ts';
-import { changesOf, isEffective, isSameValue, readsTheSame, type Step, unrefused, valueIn, visible } from './step.ts';
+import {
+  changesOf,
+  isEffective,
+  isSameValue,
+  type NewRow,
+  readsTheSame,
+  type Step,
+  unrefused,
+  valueIn,
+  visible,
+} from './step.ts';
 import { reversalOf, revertedIn, type StockChange } from './stocks.ts';
-import { type Change, isCounter, isDefault, isReset, isSameBody, type TracedEntry, withStoredTime } from './trace.ts';
-import { exists, fieldsOf, isEditedFlag, keysUnder, moveAt, positionOf, presentUnder, type Unit } from './units.ts';
+import { type Change, isCounter, isDefault, isDotOf, isReset, type TracedEntry, withStoredTime } from './trace.ts';
+import { exists, fieldsOf, isBookkeeping, keysUnder, moveAt, positionOf, presentUnder, type Unit } from './units.ts';
 
 /** What reverting does to one record. `value` is undefined if the record will be absent. */
 interface Outcome {
@@ -59,6 +85,9 @@ export class Plan {
   readonly files: readonly FileChange[];
   readonly documents: DeletedDocument[] = [];
   readonly stocks: readonly StockChange[];
+  readonly rows: RowReversals;
+  /** A row that the step deleted cannot return, because it is purged, or its retention is over, or its parent is deleted. */
+  hasLostRow = false;
   /** The other writers' events whose values return. The undo depends on them, as another tab's may still be refused. */
   readonly origins: readonly Dot[];
   /** The changes that are left alone. */
@@ -68,14 +97,13 @@ export class Plan {
   readonly #refused: Dots | undefined;
   readonly #nowMs: number;
   readonly #changes: ReadonlyMap<Path, Change>;
-  /** By the path of the generation's flag. */
-  readonly #stocks: ReadonlyMap<Path, StockChange>;
+  /** The changes of the rows that the step has inserted. */
+  readonly #newChanges: ReadonlyMap<Path, Change>;
+  readonly #records: Undeleted;
   /** The plan so far. A record without an outcome is left alone. */
   readonly #outcomes = new Map<Path, Outcome>();
   /** Null if somebody has written in the document since. */
   readonly #documentEdits = new Map<DeletedDocument, Edit[] | null>();
-  /** The fields of deleted rows that return as they were. */
-  readonly #restored: Change[] = [];
 
   constructor(source: Source, stacks: Stacks, step: Step, refused: Dots | undefined) {
     this.#source = source;
@@ -85,12 +113,27 @@ export class Plan {
     this.#nowMs = host.nowMs();
     this.#changes = changesOf(step);
     // Later batches of a step only continue typing, so the first one has all of these.
-    const { units = [], files = [], documents = [], stocks = [], info } = unrefused(step)[0] ?? {};
-    this.#stocks = new Map(stocks.map((each) => [each.path, each]));
-    // Phase 1: find what the step has changed. The amount with which it inserted a row goes with that row, and needs no
-    // share. Any other amount is added or taken back, and its stock stays open.
-    const inserted = new Set(units.flatMap((unit) => (unit.isRow && !this.#existed(unit)[0] ? [...unit.paths] : [])));
-    const stockAmounts = stocks.filter(({ path, amount }) => amount !== 0 && (info?.isReversal || !inserted.has(path)));
+    const {
+      units = [],
+      files = [],
+      documents = [],
+      stocks = [],
+      rows = [],
+      changes = [],
+      newRows,
+      info,
+    } = unrefused(step)[0] ?? {};
+    this.#newChanges = new Map(changes.flatMap((each) => (each.isOfNewRow ? [[each.trace.path, each] as const] : [])));
+
+    // Phase 1: find what the step has changed, the latest row first. An amount is added or taken back, and its stock stays open.
+    const restores = new Map<Deleted, readonly Deletion[]>();
+    for (const row of rows.toReversed()) {
+      const deletions = row.type === 'deleted' ? this.#deletionsToRemove(row) : [];
+      if (deletions.length > 0) restores.set(row as Deleted, deletions);
+    }
+    const lifted = [...restores].flatMap(([row, deletions]) => deletions.map(({ id }) => ({ ...row, id })));
+    this.#records = new Undeleted(host, lifted);
+    const stockAmounts = stocks.filter(({ amount }) => amount !== 0);
     const openFlags = new Set(
       stockAmounts
         .map(({ path }) => path)
@@ -99,7 +142,7 @@ export class Plan {
     for (const each of documents)
       this.#documentEdits.set(
         each,
-        step.isUndo ? deleteDocumentAgain(each, host) : restoreDocument(each, host, this.#isRefused),
+        step.isUndo ? deleteDocumentAgain(each, this.#records) : restoreDocument(each, this.#records, this.#isRefused),
       );
     const effective = [...this.#changes.values()].filter(
       (change) => isEffective(change) && !openFlags.has(change.trace.path),
@@ -109,19 +152,22 @@ export class Plan {
     // `kept` has the prefixes of those rows and of the keys under them.
     const kept: Path[] = [];
     const isKept = (path: Path): boolean => kept.some((prefix) => path.startsWith(prefix));
-    let staying = units.filter((unit) => this.#hasAddedKeysUnder(unit, step));
+    const isKeptRow = ({ path }: RowChange): boolean => kept.includes(path);
+    const inserts = rows.filter((row) => row.type === 'inserted');
+    const deletes = rows.filter((row) => row.type === 'restored' && this.#isSameRow(row.path)).reverse();
+    const freed = new Set([...inserts, ...deletes].map(({ path }) => path));
+    const canRevert = (row: RowChange): boolean => {
+      if (row.type === 'inserted') return this.#isAsInserted(row, newRows!.get(row.path)!, step);
+      if (row.type === 'restored') return deletes.includes(row);
+      // A cascade may free the id too, which only the write finds out.
+      return restores.has(row) && (!isShown(host, row.path) || freed.has(row.path) || deletes.length > 0);
+    };
+    let staying = rows.filter((row) => !canRevert(row));
     let skippedUnits: Unit[];
     do {
-      for (const { prefix } of staying) kept.push(prefix, keysUnder(prefix));
+      for (const { path } of staying) kept.push(path, keysUnder(path));
       skippedUnits = this.#planRecords(effective, units, isKept);
-      // A row that a redo cannot delete keeps its files too:
-      // 1. Ann deletes a task with its attachment, and undoes that.
-      // 2. Bob edits the title.
-      // 3. Ann's redo leaves the task, because Bob has changed it. So it must leave the attachment.
-      const undeleted = skippedUnits.filter(
-        (unit) => this.#isDeletedAgain(unit, step) && exists(this.#source, unit.anchor),
-      );
-      staying = [...undeleted.filter(({ prefix }) => !isKept(prefix)), ...this.#stillReferenced(units)];
+      staying = this.#stillReferenced(inserts.filter((row) => !isKeptRow(row)));
     } while (staying.length > 0);
     this.#dropStrayListMoves(units);
     this.#dropMovesUnderMissingParents(units);
@@ -129,19 +175,17 @@ export class Plan {
     // Phase 3: give up a step that must be reverted whole, but cannot be. A null in `reversals` is a stock change that
     // cannot be reverted.
     const isWhole =
+      kept.length === 0 &&
       effective.every(({ trace }) => this.#outcomes.has(trace.path)) &&
       ![...this.#documentEdits.values()].includes(null);
     const mayRevert = isWhole && (revertedIn.get(info?.write as Write) ?? stacks) === stacks;
     const reversals = mayRevert
-      ? stockAmounts.map((each) => reversalOf(each, host, this.#outcomes.get(each.path)?.value))
+      ? stockAmounts.map((each) => reversalOf(each, this.#records, host.stocks, this.#outcomes.get(each.path)?.value))
       : [null];
-    const isLeftAlone =
-      (reversals.includes(null) && stocks.some(({ amount }) => amount !== 0)) ||
-      skippedUnits.some((unit) => this.#splitsCascade(unit, step));
+    const isLeftAlone = reversals.includes(null) && stockAmounts.length > 0;
     if (isLeftAlone) {
       this.#outcomes.clear();
       this.#documentEdits.clear();
-      this.#restored.length = 0;
     }
 
     // Phase 4: list the edits. Removals come last, so that an item stays visible while it moves.
@@ -149,13 +193,21 @@ export class Plan {
     this.edits = outcomes.flatMap(({ edits }) => edits);
     if (!isLeftAlone) this.edits = this.edits.concat(reversals.flatMap((edits) => edits ?? []));
     this.stocks = isLeftAlone ? [] : stocks;
+    const isReverted = (row: RowChange): boolean => !isLeftAlone && !isKeptRow(row);
+    const undone = [step, ...stacks.undone].flatMap(unrefused).flatMap((batch) => batch.rows);
+    this.rows = {
+      hides: new Map(inserts.filter(isReverted).map((row) => [row, recordsOf(row, host, this.#records)])),
+      restores: new Map([...restores].filter(([row]) => isReverted(row))),
+      deletes: deletes.filter(isReverted),
+      redoable: new Set(undone.flatMap((row) => (row.type === 'deleted' ? row.id : []))),
+    };
     // Like any edit of a row, the undo sets its flag `~edited`.
     for (const { isRow, prefix, anchor, paths } of units) {
       const isEdited = isRow && [...paths].some((path) => this.#outcomes.get(path)?.edits.length);
       if (isEdited && this.#planned(anchor) !== undefined) this.edits.push(turnOn(prefix + EDITED_SUFFIX, 0));
     }
     for (const [document, edits] of this.#documentEdits) {
-      if (edits === null || skippedUnits.some((unit) => isPartOf(unit, document))) continue;
+      if (edits === null || isKept(document.start) || skippedUnits.some((unit) => isPartOf(unit, document))) continue;
       this.documents.push(document);
       for (const edit of edits) this.edits.push(edit);
     }
@@ -171,7 +223,6 @@ export class Plan {
   /** Starts the outcomes anew: first for each record, then for each unit. Returns the units that are left alone. */
   #planRecords(changes: readonly Change[], units: readonly Unit[], isKept: (path: Path) => boolean): Unit[] {
     this.#outcomes.clear();
-    this.#restored.length = 0;
     for (const change of changes) {
       const { path } = change.trace;
       if (!isKept(path) && this.#canRevert(path) && !this.#hasReplacedRefusedValue(change))
@@ -189,15 +240,11 @@ export class Plan {
    * 2. Bob inserts a comment on the task.
    * 3. Ann's undo leaves the task, because the comment refers to it. It leaves the project, because the task does.
    */
-  #stillReferenced(units: readonly Unit[]): Unit[] {
-    const isRemoved = ({ isRow, anchor }: Unit): boolean =>
-      isRow && this.#outcomes.has(anchor) && this.#planned(anchor) === undefined;
-    const targets = new Map(
-      units.filter(isRemoved).flatMap((unit) => this.#referencesTo(unit).map((path) => [path, unit])),
-    );
-    const staying = new Set([...targets].flatMap(([path, unit]) => (this.#outcomes.has(path) ? [] : unit)));
-    for (const { paths } of staying) for (const path of paths) if (targets.has(path)) staying.add(targets.get(path)!);
-    return [...staying];
+  #stillReferenced(rows: readonly Inserted[]): Inserted[] {
+    const { relations } = hubOf(this.#source.store);
+    const maps = new Set(rows.map(({ path }) => path));
+    const stays = (path: Path): boolean => !this.#outcomes.has(path) && !maps.has(rowAt(this.#source, path)!);
+    return rows.filter(({ path }) => relations?.referencesTo(path).some(stays));
   }
 
   /**
@@ -208,32 +255,12 @@ export class Plan {
    * 3. If Ann's undo moved the task back, it would disappear as an orphan, although nobody has deleted it.
    */
   #dropMovesUnderMissingParents(units: readonly Unit[]): void {
-    const edited = units.filter((unit) => unit.isRow && this.#existed(unit).every(Boolean));
+    const edited = units.filter((unit) => unit.isRow);
     const paths = edited.flatMap((unit) => [...unit.paths]).filter((path) => this.#outcomes.get(path)?.value);
     const planned = (path: Path): readonly Entry[] =>
       this.#outcomes.has(path) ? [this.#outcomes.get(path)!.value ?? []].flat() : this.#entries(path);
     for (const path of hubOf(this.#source.store).relations?.leadingToNoRow(paths, planned) ?? [])
       this.#outcomes.delete(path);
-  }
-
-  /**
-   * For a unit that is left alone: whether the redo would still delete its children or clear the references to it.
-   *
-   * 1. Ann deletes a task, and the cascade deletes its comments. She undoes that.
-   * 2. Bob edits the task.
-   * 3. Ann's redo has to leave the task. It must not delete only the comments, so it is skipped whole.
-   */
-  #splitsCascade(unit: Unit, step: Step): boolean {
-    return this.#isDeletedAgain(unit, step) && this.#referencesTo(unit).some((path) => this.#outcomes.has(path));
-  }
-
-  /** Whether this is a redo, and the undo that it reverts has brought the row back. */
-  #isDeletedAgain(unit: Unit, step: Step): boolean {
-    return step.isUndo && unit.isRow && !this.#existed(unit)[0];
-  }
-
-  #referencesTo({ prefix }: Unit): readonly Path[] {
-    return hubOf(this.#source.store).relations?.referencesTo(prefix) ?? [];
   }
 
   /** Updates the traces. Call it once the edits are written, or if there are none. */
@@ -245,11 +272,6 @@ export class Plan {
     // 2. The undo of her second move is skipped, so the task stays in C.
     // 3. Her first move was from A to B. Its undo must not take the task out of C.
     if (!step.isUndo) for (const change of this.skipped) change.trace.overtake(change);
-    // What happened to a field while its row was deleted no longer matters:
-    // 1. Ann edits the title of a task, and then deletes the task.
-    // 2. Bob's concurrent title arrives and overtakes her changes. It is then removed as a leftover (`#planRestore`).
-    // 3. Ann undoes the delete, which restores her title. So she can undo her edit too.
-    for (const { trace, overtakenUpTo } of this.#restored) trace.overtakenUpTo = overtakenUpTo;
   }
 
   /** Plans one record by itself. `#planUnit` may replace or drop the outcome. */
@@ -274,15 +296,12 @@ export class Plan {
     // 1. A title is "a". Ann writes "b", while Bob concurrently writes "c".
     // 2. Bob's write arrives, and Ann undoes hers.
     // 3. The title is "c", as if Ann had never written.
-    const foreign = unlessOutranked(trace.foreignToKeep(entries, this.#nowMs), before);
+    const foreign = unlessOutranked(trace.foreign(entries, this.#nowMs), before);
     const value = foreign.length > 0 ? visible(path, foreign, this.#nowMs) : valueIn(path, before, this.#nowMs);
     const isThere =
       isSameValue(value, visible(path, entries, this.#nowMs)) &&
       (foreign.length > 0 || readsTheSame(path, before, entries, this.#nowMs));
     if (isThere) return { value, edits: [] };
-    // A row leaves the trash as it does by `restore`, with a new false. The undo is then listed as unsaved if a concurrent
-    // purge has erased the row (src/core/schema/row-changes.ts).
-    if (isOutOfTrash(path, value)) return { value, edits: [setRegister(path, false, 0)] };
     return this.#outcomeOfWriting(path, value, foreign.length > 0 ? foreign : before);
   }
 
@@ -307,138 +326,106 @@ export class Plan {
   // ---------------------------------------------------------------- rows and items
 
   /**
-   * Whether the unit existed before and after the step. For a row, a refusal may have changed that since:
-   *
-   * 1. Ann deletes task 7, and inserts another task 7.
-   * 2. A member refuses the delete.
-   * 3. The insert now counts as an edit. Its undo must restore the first task, and not remove the row.
-   */
-  #existed({ isRow, anchor, existedBefore, existedAfter }: Unit): [before: boolean, after: boolean] {
-    const id = isRow ? this.#changes.get(anchor) : undefined;
-    return id ? [isPresent(anchor, id.before, 0), isPresent(anchor, id.after, 0)] : [existedBefore, existedAfter];
-  }
-
-  /**
-   * Returns false if the unit must be left alone. A unit that the step has edited or created must still be there. A row
-   * that it has deleted must still be absent. The records of a deleted item need no plan as a unit.
+   * Returns false if the unit must be left alone. One that the step has edited or created must still be there. The
+   * records of a deleted item need no plan as a unit.
    */
   #planUnit(unit: Unit): boolean {
-    const { isRow, anchor, prefix } = unit;
-    const [before, after] = this.#existed(unit);
-    const isThere = exists(this.#source, isRow ? anchor : prefix);
-    if (isRow && !this.#canRevert(anchor)) return false;
-    if (after) return isThere && (before || this.#planRemoval(unit));
-    return !isRow || (before && !isThere && this.#planRestore(unit));
+    const { isRow, anchor, prefix, existedBefore, existedAfter } = unit;
+    // Without its id afterwards, the row was erased through its map, and not deleted.
+    if (isRow)
+      return existedAfter ? this.#isSameRow(prefix) : this.#outcomes.has(anchor) && !isShown(this.#records, prefix);
+    return !existedAfter || (this.#exists(prefix) && (existedBefore || this.#planRemoval(unit)));
   }
 
-  /** Plans to remove a unit that the step created. Returns false if others have changed it. */
+  /** Whether the row that the step found is shown, and not only a later one with its id. */
+  #isSameRow(map: Path): boolean {
+    const id = this.#changes.get(map + ID_SUFFIX);
+    return id?.trace.showsValueOf(id, this.#entries(map + ID_SUFFIX)) === true;
+  }
+
+  /** Plans to remove an item that the step created. Returns false if others have changed it. */
   #planRemoval({ prefix, anchor, paths }: Unit): boolean {
-    const present = [...presentUnder(this.#source, prefix)];
-    // The insert has *sealed* the stock of an earlier row with this id, so that a late addition cannot open it again
-    // (`sealsOf` in stock-records.ts). The seal stays, for a redo. Such an addition is no change to this row.
-    const seals = [...paths].filter((path) => isSeal(path, this.#entries(path)));
-    const written = [...paths].filter((path) => !seals.includes(path));
-    if (![anchor, ...written, ...present].every((path) => this.#isUnchanged(path))) return false;
-    for (const path of seals) this.#outcomes.set(path, { value: undefined, edits: [] });
-    for (const path of [...written, ...present]) this.#outcomes.set(path, this.#outcomeOfWriting(path, undefined));
+    const all = [...paths, ...presentUnder(this.#records, prefix, this.#nowMs)];
+    if (![anchor, ...all].every((path) => this.#isUnchanged(path))) return false;
+    for (const path of all) this.#outcomes.set(path, this.#outcomeOfWriting(path, undefined));
     return true;
   }
 
   /** Whether the record has nothing that others have written since the step. */
-  #isUnchanged(path: Path): boolean {
+  #isUnchanged(path: Path, change = this.#changes.get(path), entries = this.#entries(path)): boolean {
     for (const [{ start }, edits] of this.#documentEdits) if (path.startsWith(start)) return edits !== null;
-    const [change, entries] = [this.#changes.get(path), this.#entries(path)];
-    if (change !== undefined && !this.#canRevert(path)) return false;
+    if (change?.trace.canRevert(change, entries, this.#nowMs) === false) return false;
     if (isCounter(path)) return counterValue(entries) === (change?.total ?? 0n);
-    const stock = this.#stocks.get(path);
-    if (stock !== undefined && generationAt(this.#source.access, path).amount !== stock.left) return false;
-    if (isEditedFlag(this.#source, path)) return true;
-    // 1. Ann inserts a task, deletes it into the trash, and undoes the delete. That leaves `~trashed` false.
-    // 2. The undo of her insert finds this record, which the insert has not written.
-    // 3. It is her own, so it does not keep the row.
-    if (change === undefined && isOutOfTrash(path, visible(path, entries, this.#nowMs)))
-      return this.#stacks.traces.get(path)?.foreign(entries, this.#nowMs).length === 0;
     // A default, such as one that a backfill has added, is nobody's change.
     if (change !== undefined) return change.trace.foreign(entries, this.#nowMs).every(isDefault);
     return entries.length > 0 && entries.every(isDefault);
   }
 
   /**
-   * Whether the step created the row, and others have since added something under its key:
+   * Whether a row that the step inserted is shown, and others have not changed it. Nor may they have added something
+   * under its key:
    *
    * 1. Ann inserts `tasks/7`.
    * 2. Bob attaches the file `tasks/7/files/plan.pdf`.
    * 3. If Ann's undo removed the task, Bob's file would be left without one.
    */
-  #hasAddedKeysUnder(unit: Unit, step: Step): boolean {
+  #isAsInserted(row: Inserted, { amounts, pathsUnder }: NewRow, step: Step): boolean {
+    const records = recordsOf(row, this.#source.access, this.#records);
+    const id = this.#newChanges.get(row.path + ID_SUFFIX);
+    if (!id?.trace.showsValueOf(id, records.entries(row.path + ID_SUFFIX))) return false;
+    // A 0.6.0 device has put the row in its trash.
+    if (isTrashMark(registerValue(records.entries(row.path + TRASHED_SUFFIX), this.#nowMs))) return false;
+    const now = amountsIn(records, row.path);
+    if ([...amounts.keys(), ...now.keys()].some((path) => (amounts.get(path) ?? 0n) !== (now.get(path) ?? 0n)))
+      return false;
+    const isUnchanged = (path: Path): boolean => {
+      const change = this.#newChanges.get(path);
+      if (isCounter(path) || isBookkeeping(this.#source, path) || (change === undefined && now.has(path))) return true;
+      // The refusal of a delete shows the earlier row again. The undo leaves that, and hides only the insert.
+      const entries = records.entries(path);
+      const isEarlier = (entry: Entry): boolean => row.earlier.some((each) => isDotOf(each, entry));
+      const later = entries.filter((entry) => entry.kind !== 'live' || !isEarlier(entry));
+      if (later.length < entries.length && ofKind(later, 'live').length === 0) return true;
+      // `change` may be undefined, which must not select that of an earlier row.
+      return change === undefined ? ofKind(later, 'live').every(isDefault) : this.#isUnchanged(path, change, later);
+    };
+    const written = [...this.#stacks.tracesOf(nameAt(row.path, 0))]
+      .map(({ path }) => path)
+      .filter((path) => this.#newChanges.has(path));
+    if (![...written, ...presentUnder(records, row.path, this.#nowMs)].every(isUnchanged)) return false;
     const isOwnFile = (path: Path): boolean => {
       const file = fileIn(path, this.#entries(path), this.#nowMs)?.file;
       const changes = file ? [step, ...this.#stacks.done].flatMap(unrefused).flatMap(({ files }) => files) : [];
       return changes.some((change) => change.path === path && change.after?.file === file);
     };
-    const isAdded = (path: Path): boolean =>
-      !unit.pathsUnder?.has(path) && !this.#isUnchanged(path) && !isOwnFile(path);
-    return (
-      unit.isRow && !this.#existed(unit)[0] && [...presentUnder(this.#source, keysUnder(unit.prefix))].some(isAdded)
+    return [...presentUnder(records, keysUnder(row.path), this.#nowMs)].every(
+      (path) => pathsUnder.has(path) || this.#isUnchanged(path) || isOwnFile(path),
     );
   }
 
   /**
-   * Plans to restore a row that the step deleted. Returns false if its unrefused values are not known.
+   * Returns the deletions that hide a row which the step deleted, or none if it cannot return. They include concurrent
+   * deletes of the same row, as in a `restore`:
    *
-   * An edit that was concurrent with the delete leaves fields without an id, which are *leftovers*. Any replica may
-   * remove them, so the undo writes them again:
-   *
-   * 1. Ann deletes a task, while Bob concurrently changes its title from "a" to "b".
-   * 2. Bob's title arrives, and Ann undoes the delete. Meanwhile, a third device removes that title as a leftover.
-   * 3. If the undo relied on Bob's dot, the task would return without a title. With a new dot, it has "b".
+   * 1. Ann and Bob concurrently delete a task.
+   * 2. Ann undoes her delete.
+   * 3. If that left Bob's mark, nothing would happen on her screen.
    */
-  #planRestore({ prefix, paths }: Unit): boolean {
-    if ([...paths].some((path) => this.#hasReplacedRefusedValue(this.#changes.get(path)))) return false;
-    const isEdited = exists(this.#source, prefix + EDITED_SUFFIX);
-    for (const path of new Set([...paths, ...presentUnder(this.#source, prefix)])) {
-      const [trace, change, entries] = [this.#stacks.traces.get(path), this.#changes.get(path), this.#entries(path)];
-      // Without an edit, a set element in a deleted row is one that a refusal has brought back. It is removed, unless
-      // the code below finds that the row had it.
-      if (!isEdited && typeOf(path) === 'set') this.#outcomes.set(path, this.#outcomeOfWriting(path, undefined));
-      if (trace === undefined) continue;
-      const before = change && visible(path, change.before, this.#nowMs);
-      // A sealed stock returns only with the row that had it.
-      if (before === undefined && isSeal(path, entries)) continue;
-      // A concurrent edit beats the deleted value.
-      const foreign = unlessOutranked(trace.foreign(entries, this.#nowMs), change?.before ?? []);
-      const edited = visible(path, foreign, this.#nowMs);
-      if (change !== undefined && edited === undefined) this.#restored.push(change);
-      if (!isCounter(path)) {
-        const deleted = change?.before ?? [];
-        const values = edited ? [...foreign, ...this.#losersOf(edited, deleted)] : deleted;
-        this.#outcomes.set(path, this.#outcomeOfWriting(path, edited ?? before, values));
-      } else {
-        // Normally the delete has reset the counter, and what is in it now are others' additions, which stay. After a
-        // refusal, it may hold an amount of this history instead, and is reset first.
-        const mayHoldOwnAmount =
-          !change || !isReset(change) || trace.changesAfter(change).some(({ info }) => !info.isRefused);
-        const removal = mayHoldOwnAmount && isCounterPresent(entries) ? [removalOf(path)] : [];
-        const restore = change && before ? restoreOfCounter(change, change.total - change.amount, this.#isRefused) : [];
-        this.#outcomes.set(path, { value: before, edits: [...removal, ...restore] });
-      }
-    }
-    return true;
-  }
-
-  /**
-   * Returns the deleted values, with timestamps that lose against a concurrent edit:
-   *
-   * 1. Ann sets a title to "a", while Bob concurrently sets it to "b".
-   * 2. Ann deletes the task. Then Bob's title arrives, and she undoes the delete.
-   * 3. Bob has never seen "a", so it returns as the loser of a conflict. That also happens if the undo comes first.
-   */
-  #losersOf(edit: Entry, deleted: readonly Entry[]): Entry[] {
-    const latest = justBefore(edit.time);
-    return rivals(deleted, this.#nowMs)
-      .filter((entry) => !isSameBody(entry, edit))
-      .map((entry) => withStoredTime(entry, this.#nowMs))
-      .map(({ pending: _, ...entry }: TracedEntry) => ({ ...entry, time: Math.min(entry.time, latest) }));
+  #deletionsToRemove(row: Deleted): readonly Deletion[] {
+    const host = this.#source.access;
+    const all = coverIn(host, keyOf(row))?.deletions ?? [];
+    const ids = ofKind(storedOf(host.entries(row.path + ID_SUFFIX)), 'live');
+    const own = all.find(({ id, parent }) => id === row.id && parent === undefined);
+    const idsOf = ({ seen }: Deletion): Entry[] => ids.filter(({ actor, n }) => seen.has(actor, n));
+    // A mark also lists the ids of earlier rows, but the newest is that of its own.
+    const [id] = own ? idsOf(own).sort(byPrecedence) : [];
+    const hiding = id ? all.filter((each) => idsOf(each).includes(id)) : [];
+    // Somebody has restored the row, or has deleted a later one with its id.
+    const isOvertaken = own ? hiding.some((each) => idsOf(each).sort(byPrecedence)[0] !== id) : ids.length > 0;
+    if (isOvertaken) return [];
+    if (id && hiding.every((each) => each.parent === undefined && isRestorable(each))) return hiding;
+    this.hasLostRow ||= !isShown(host, row.path);
+    return [];
   }
 
   /**
@@ -455,7 +442,7 @@ export class Plan {
     const returning = new Set(
       units.filter(({ paths }) => [...paths].some((path) => outcomes.get(path)?.value)).map(({ prefix }) => prefix),
     );
-    const willExist = (item: Path): boolean => returning.has(item) || exists(this.#source, item);
+    const willExist = (item: Path): boolean => returning.has(item) || this.#exists(item);
     const textAt = (path: Path): unknown => {
       const value = this.#planned(path);
       return value && decodeValue(value.body);
@@ -506,7 +493,11 @@ export class Plan {
   }
 
   #entries(path: Path): readonly Entry[] {
-    return this.#source.access.entries(path);
+    return this.#records.entries(path);
+  }
+
+  #exists(prefix: Path): boolean {
+    return exists(this.#records, prefix, this.#nowMs);
   }
 }
 
@@ -521,10 +512,6 @@ function unlessOutranked(foreign: readonly Entry[], returning: readonly Entry[])
   const isOutranked = foreign.every(isDefault) && !ofKind(returning, 'live').every(isDefault);
   return isOutranked ? [] : foreign;
 }
-
-/** Whether the record is the field `~trashed`, and this value of it does not put the row in the trash. */
-const isOutOfTrash = (path: Path, value: Entry | undefined): boolean =>
-  path.endsWith(TRASHED_SUFFIX) && (value === undefined || !isTrashMark(decodeValue(value.body)));
 
 /** Returns the other writers' events that the undo of a change writes again. The undo of an addition has none. */
 const originsOf = (change: Change): readonly Dot[] =>

@@ -73,13 +73,10 @@ export class Stacks {
 
   /**
    * Returns one event of each batch that an undo of `step` depends on (rule 3 in undo.ts). The undo writes to `keys`.
-   * Of a key in `marks`, only the record at that path counts.
    */
-  dependencies(step: Step, keys: ReadonlySet<string>, marks: ReadonlyMap<string, Path>): Dot[] {
+  dependencies(step: Step, keys: ReadonlySet<string>): Dot[] {
     const infos = new Set(unrefused(step).map(({ info }) => info));
-    const traces = [...keys].flatMap((key) =>
-      [...this.tracesOf(key)].filter(({ path }) => path === (marks.get(key) ?? path)),
-    );
+    const traces = [...keys].flatMap((key) => [...this.tracesOf(key)]);
     for (const { changes } of traces) {
       // An earlier undo depends on everything before it, so the list can start there.
       const from = changes.findLastIndex(({ info }) => info.isReversal && !info.isRefused);
@@ -151,6 +148,16 @@ export class Stacks {
   #countRefusal(step: Step): void {
     if (++step.refusalCount < REFUSALS_MAX) return;
     step.isSkipped = true;
+    this.#overtakeBy(step);
+  }
+
+  /** Drops the top step of a stack, because its undo or redo has failed and would fail again. */
+  giveUp(step: Step): void {
+    this.#overtakeBy(step);
+    this.pop(step);
+  }
+
+  #overtakeBy(step: Step): void {
     // The change stays, so earlier changes of its record cannot be undone either. Additions can, as they commute.
     for (const change of step.isUndo ? [] : changesOf(step).values())
       if (isEffective(change) && (!isCounter(change.trace.path) || isReset(change))) change.trace.overtake(change);

@@ -15,6 +15,7 @@ import { byPrecedence, decodeValue, rivals } from '../../../../crdts/types/regis
 import type { DeletedDocument } from '../deleted-documents.ts';
 import { expandSummary } from './counters.ts';
 import { type FileChange, fileIn } from './files.ts';
+import type { RowChange } from './rows.ts';
 import type { StockChange } from './stocks.ts';
 import { type BatchInfo, type Change, isCounter, isSameBody } from './trace.ts';
 import type { Unit } from './units.ts';
@@ -23,6 +24,8 @@ import type { Unit } from './units.ts';
 const CHANGE_BYTES = 300;
 /** The approximate memory of a key and two descriptions. */
 const FILE_CHANGE_BYTES = 1_000;
+/** The approximate memory of an entry without its value. */
+const DOT_BYTES = 80;
 
 /** What a batch has changed that cannot be reverted by writing its records back. */
 export interface OtherChanges {
@@ -30,6 +33,7 @@ export interface OtherChanges {
   /** An undo has restored them. Any other batch has deleted them. */
   readonly documents: readonly DeletedDocument[];
   readonly stocks: readonly StockChange[];
+  readonly rows: readonly RowChange[];
 }
 
 export interface Batch extends OtherChanges {
@@ -43,6 +47,16 @@ export interface Batch extends OtherChanges {
    */
   readonly changes: readonly Change[];
   readonly units: readonly Unit[];
+  /** The rows that it has inserted, by the path of their map. */
+  readonly newRows: ReadonlyMap<Path, NewRow>;
+}
+
+/** What an insert has left, besides its changes. Whatever differs from it later is the work of others. */
+export interface NewRow {
+  /** The values of its counters and stocks (`amountsIn`). */
+  readonly amounts: ReadonlyMap<Path, bigint>;
+  /** The records that `keysUnder` had already. */
+  readonly pathsUnder: ReadonlySet<Path>;
 }
 
 export interface Step {
@@ -63,10 +77,11 @@ export interface Step {
 
 export const unrefused = ({ batches }: Step): Batch[] => batches.filter(({ info }) => !info.isRefused);
 
-/** Returns what the unrefused batches of a step have done together. */
+/** Returns what the unrefused batches of a step have done together, apart from inserting rows. */
 export function changesOf(step: Step): Map<Path, Change> {
   const changes = new Map<Path, Change>();
   for (const change of unrefused(step).flatMap((batch) => batch.changes)) {
+    if (change.isOfNewRow) continue;
     const first = changes.get(change.trace.path);
     changes.set(change.trace.path, first === undefined ? change : { ...first, after: change.after });
   }
@@ -81,8 +96,8 @@ export const isEffective = ({ trace: { path }, before, after, amount }: Change):
 
 export const hasEffect = (batch: Batch): boolean => hasOtherChanges(batch) || batch.changes.some(isEffective);
 
-const hasOtherChanges = ({ files, documents, stocks }: OtherChanges): boolean =>
-  files.length + documents.length > 0 || stocks.some(({ amount }) => amount !== 0);
+const hasOtherChanges = ({ files, documents, stocks, rows }: OtherChanges): boolean =>
+  files.length + documents.length + rows.length > 0 || stocks.some(({ amount }) => amount !== 0);
 
 /** Whether `next` only types in the registers that `last` has changed, and nobody else has written them in between. */
 export function continuesTyping(last: Batch, next: Batch): boolean {
@@ -104,8 +119,9 @@ function isTyping({ trace: { path }, before, after }: Change): boolean {
 }
 
 /** The approximate memory of a batch. */
-export function bytesOf({ changes, files, documents, stocks }: Batch): number {
+export function bytesOf({ changes, files, documents, stocks, rows }: Batch): number {
   let bytes = files.length * FILE_CHANGE_BYTES + stocks.length * CHANGE_BYTES;
+  for (const row of rows) bytes += CHANGE_BYTES + (row.type === 'inserted' ? row.earlier.length * DOT_BYTES : 0);
   for (const { trace, seen, made } of changes)
     bytes += [...expandSummary(seen), ...made].reduce(
       (sum, { body }) => sum + body.length,

@@ -5,6 +5,7 @@
  * A stock that is deleted and created again starts a new *generation* of its ledger. Each generation has a flag, which
  * is on while it is *open* (crdts/stocks/stock-path.ts). An undo changes only the generation that its step has changed.
  */
+import type { ReadableRecords } from '../../../../crdts/deletes/covered-records.ts';
 import type { Host } from '../../../../crdts/handles/host.ts';
 import type { Path } from '../../../../crdts/encoding/path.ts';
 import type { Entry } from '../../../../crdts/records/record.ts';
@@ -19,12 +20,10 @@ export interface StockChange {
   readonly path: Path;
   /** Negative for a take. It is 0 if the batch has only opened or closed the generation. */
   readonly amount: number;
-  /** The amount of the generation after the batch. */
-  readonly left: bigint;
 }
 
 /** Call right after a write, with the records as they were before it. */
-export function stockChangesIn(earlier: ReadonlyMap<Path, readonly Entry[]>, host: Host<unknown>): StockChange[] {
+export function stockChangesIn(earlier: ReadonlyMap<Path, readonly Entry[]>, host: ReadableRecords): StockChange[] {
   const amounts = new Map<Path, bigint>();
   for (const [path, before] of earlier) {
     const record = stockRecordAt(path);
@@ -34,19 +33,20 @@ export function stockChangesIn(earlier: ReadonlyMap<Path, readonly Entry[]>, hos
     if (record.line !== null && growth === 0n) continue;
     amounts.set(flag, (amounts.get(flag) ?? 0n) + (record.line?.sign === '-' ? -growth : growth));
   }
-  return Array.from(amounts, ([path, amount]) => ({
-    path,
-    amount: Number(amount),
-    left: generationAt(host, path).amount,
-  }));
+  return Array.from(amounts, ([path, amount]) => ({ path, amount: Number(amount) }));
 }
 
 /**
  * Returns the edits that revert the change, or null if its generation is closed. `flag` is the entry with which the
  * same undo opens it again, if it does. Throws `SoldOut` or `ShareTooSmall`.
  */
-export function reversalOf({ path, amount }: StockChange, host: Host<unknown>, flag: Entry | undefined): Edit[] | null {
-  const [ledger, manager] = [generationAt(host, path, flag && [flag]), host.stocks];
+export function reversalOf(
+  { path, amount }: StockChange,
+  records: ReadableRecords,
+  manager: Host<unknown>['stocks'],
+  flag: Entry | undefined,
+): Edit[] | null {
+  const ledger = generationAt(records, path, flag && [flag]);
   if (!ledger.exists || manager === undefined) return null;
   const writer = manager.writer?.() ?? manager.holder;
   if (amount > 0 && manager.isFenced?.(stockRecordAt(path)?.map as Path)) throw ledger.shortage(writer, amount, true);

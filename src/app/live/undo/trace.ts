@@ -14,13 +14,15 @@
  * dot. Such a value keeps the timestamp of its original, by which a trace recognises it
  * (docs/internals/decisions/0026-write-rules.md).
  *
+ * The delete of a row replaces nothing. It only covers dots, which a restore shows again, and so overtakes no change.
+ *
  * undo.ts defines *batch* and *step*, and introduces Ann and Bob.
  */
 import type { Dots } from '../../../../crdts/causality/clock.ts';
 import type { Actor, Dot } from '../../../../crdts/causality/dot.ts';
 import { type Path, typeOf } from '../../../../crdts/encoding/path.ts';
 import { type Entry, liveEntries, ofKind, type StoredRecord, TOMBSTONE } from '../../../../crdts/records/record.ts';
-import { isTrashMark, TRASHED_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
+import { storedOf } from '../../../../crdts/deletes/cover.ts';
 import { DEFAULT, isEntered, rankOf, appliedTime } from '../../../../crdts/causality/timestamp.ts';
 import {
   type Chain,
@@ -31,7 +33,6 @@ import {
   readMark,
 } from '../../../../crdts/types/counter.ts';
 import { isUndoTombstone } from '../../../../crdts/types/counter-undo.ts';
-import { decodeValue } from '../../../../crdts/types/register.ts';
 import type { Write } from '../../../runtime/node/write.ts';
 import { narrowSummary } from './counters.ts';
 
@@ -74,6 +75,8 @@ export interface Change {
   /** For a counter: what the batch added and the resulting value, both without refused amounts. */
   amount: bigint;
   total: bigint;
+  /** The record belongs to a row that the batch has inserted. The undo hides that whole, and reverts no record of it. */
+  isOfNewRow?: true;
 }
 
 export const isCounter = (path: Path): boolean => typeOf(path) === 'counter';
@@ -82,6 +85,10 @@ export const isCounter = (path: Path): boolean => typeOf(path) === 'counter';
 export const isDefault = ({ time }: Entry): boolean => rankOf(time) === DEFAULT;
 
 export const isSameDot = (a: Dot, b: Dot): boolean => a.n === b.n && a.actor === b.actor;
+
+/** Whether `entry` is `known`, maybe under the dot that the leader tab has given it since. */
+export const isDotOf = (known: TracedEntry, entry: Entry): boolean =>
+  isSameDot(known, entry) || known.pending?.hasMade(entry) === true;
 
 export const isSameBody = ({ body: a }: Entry, { body: b }: Entry): boolean =>
   a.length === b.length && a.every((byte, i) => byte === b[i]);
@@ -133,7 +140,7 @@ export abstract class Trace {
     // 1. Ann writes 1, while Bob concurrently writes 5. The record holds both.
     // 2. Ann writes 2, and undoes that. This restores both values, under dots of her own.
     // 3. An undo of her first write would now remove Bob's 5 as well.
-    if (!this.isIntact(found, nowMs) || !this.foreignToKeep(found, nowMs).every(isDefault)) this.overtake();
+    if (!this.isIntact(found, nowMs) || !this.foreign(found, nowMs).every(isDefault)) this.overtake();
     const [seen, after] = [found.map(copyOf), left.map(copyOf)];
     const made = after.filter((entry) => !isAmong(seen, entry));
     const [from, total] = isCounter(this.path) ? [counterValue(seen), counterValue(after)] : [0n, 0n];
@@ -162,20 +169,14 @@ export abstract class Trace {
 
   /** Whether nobody else has replaced the record since the change. */
   canRevert(change: Change, entries: readonly Entry[], nowMs: number): boolean {
-    return this.isIntact(entries, nowMs) && change.info.number > this.overtakenUpTo;
+    return this.isIntact(entries, nowMs, change) && change.info.number > this.overtakenUpTo;
   }
 
-  /**
-   * Returns the foreign values that an undo must leave. A trash mark, which puts its row in the trash, is not among
-   * them:
-   *
-   * 1. Ann and Bob concurrently delete a task into the trash. Its field `~trashed` holds both marks.
-   * 2. Both undo at the same time.
-   * 3. If each undo left the other's mark, the task would stay in the trash.
-   */
-  foreignToKeep(entries: readonly Entry[], nowMs: number): readonly Entry[] {
-    const foreign = this.foreign(entries, nowMs);
-    return this.path.endsWith(TRASHED_SUFFIX) ? foreign.filter(({ body }) => !isTrashMark(decodeValue(body))) : foreign;
+  /** Whether the record shows a value that the change has made or seen. For an id, it is then still the same row. */
+  showsValueOf(change: Change, entries: readonly Entry[]): boolean {
+    return ofKind(entries, 'live').some((entry) =>
+      isKnownTo(change, entry, () => this.mayBeCompensatingValue(entry, entries)),
+    );
   }
 
   isOwn(entry: Entry): boolean {
@@ -235,7 +236,7 @@ export abstract class Trace {
   abstract observe(entries: readonly Entry[], nowMs: number): void;
 
   /** Whether the record still has the effect of the last unrefused change. It calls `observe` first. */
-  protected abstract isIntact(entries: readonly Entry[], nowMs: number): boolean;
+  protected abstract isIntact(entries: readonly Entry[], nowMs: number, reverted?: Change): boolean;
 }
 
 export const newTrace = (path: Path, lookups: Lookups): Trace =>
@@ -261,24 +262,32 @@ class ValueTrace extends Trace {
   observe(entries: readonly Entry[], nowMs: number): void {
     const count = this.foreign(entries, nowMs).length;
     // A foreign value beside an own one is only concurrent with it, and overtakes nothing.
-    if (count > 0 && count === liveEntries(entries, nowMs).length) this.overtake();
+    if (count > 0 && count === liveEntries(entries, nowMs).length && !this.#isCovered(entries)) this.overtake();
   }
 
-  protected isIntact(entries: readonly Entry[], nowMs: number): boolean {
+  protected isIntact(entries: readonly Entry[], nowMs: number, reverted?: Change): boolean {
     this.observe(entries, nowMs);
-    return liveEntries(entries, nowMs).length > 0 || this.isRemoved;
+    if (liveEntries(entries, nowMs).length > 0 || this.isRemoved) return true;
+    // The last change may belong to another row with this id, and then says nothing about the one that is shown.
+    return this.#isCovered(entries) && ofKind(reverted?.after ?? [], 'live').length === 0;
+  }
+
+  /** Whether a delete covers what the last change has left. */
+  #isCovered(entries: readonly Entry[]): boolean {
+    const last = this.changes.at(-1);
+    const left = (last?.info.isRefused ? last.before : last?.after) ?? [];
+    return storedOf(entries).some((entry) => !isAmong(entries, entry) && left.some((each) => isDotOf(each, entry)));
   }
 }
 
 /** Whether the entry is one that the change has made or seen, or a member's compensating value of one. */
 function isKnownTo(change: Change, entry: Entry, mayBeCompensatingValue: () => boolean): boolean {
-  const isIt = (known: TracedEntry): boolean => isSameDot(known, entry) || known.pending?.hasMade(entry) === true;
   // Two devices may use one timestamp at the same moment, so a compensating value must have the payload too.
   const isOriginal = (known: TracedEntry): boolean =>
     withStoredTime(known).time === entry.time && isSameBody(known, entry);
   return (
     hasMade(change, entry) ||
-    change.seen.some(isIt) ||
+    change.seen.some((known) => isDotOf(known, entry)) ||
     ([...change.seen, ...change.made].some(isOriginal) && mayBeCompensatingValue())
   );
 }
@@ -324,7 +333,7 @@ class CounterTrace extends Trace {
   }
 
   observe(shown: readonly Entry[]): void {
-    const entries = narrowSummary(shown, () => this.lookups.read(this.path), this.#ownActors);
+    const entries = narrowSummary(storedOf(shown), () => this.lookups.read(this.path), this.#ownActors);
     const last = this.changes.at(-1);
     if (last?.made.some((entry) => entry.pending !== undefined || isSummary(entry))) {
       const isApplied = (entry: Entry): boolean => !isAmong(last.made, entry) && hasMade(last, entry);

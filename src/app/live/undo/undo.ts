@@ -7,11 +7,12 @@
  * rules hold:
  *
  * 1. Undo reverts the newest unrefused step in one batch. It restores the unrefused values that the step replaced, or
- *    subtracts its amount.
+ *    subtracts its amount. It reverts the insert or delete of a row with a mark, and copies nothing.
  * 2. It skips a record that another writer has since replaced. It skips a whole row that another writer has since
  *    deleted or inserted, or has changed if the step created it. Its result lists the skipped keys.
  * 3. It depends on the step, and on this history's unvalidated writes to the same keys. If one of them is refused, the
- *    undo is refused too. So an undo never has to be corrected afterwards. `#trashMarksIn` has an exception.
+ *    undo is refused too. So an undo never has to be corrected afterwards. The undo of a delete writes no
+ *    values, and so depends only on its step.
  *
  * This file records each write as a batch, passes refusals on, and writes the undo. Read the others in this order:
  *
@@ -19,8 +20,9 @@
  *     step.ts       batches and steps
  *     stacks.ts     which steps can be undone and redone, also after refusals (rule 1)
  *     units.ts      the rows and list items that a batch has touched
+ *     rows.ts       the rows that a batch has inserted, deleted or restored
  *     plan.ts       the edits that revert one step (rule 2)
- *     counters.ts, stocks.ts, files.ts      what those types need in addition
+ *     row-writes.ts, counters.ts, stocks.ts, files.ts      what those types need in addition
  *
  * The stories in these files have two users. Ann owns the history, and Bob writes on another device.
  *
@@ -30,12 +32,13 @@ import { Opaque } from '../../../../crdts/handles/opaque.ts';
 import type { Dots } from '../../../../crdts/causality/clock.ts';
 import { documentsAt } from '../../../../crdts/documents/chunk-path.ts';
 import type { Actor, Dot } from '../../../../crdts/causality/dot.ts';
-import { HearsayError } from '../../../../crdts/errors/error.ts';
+import { hasCode, HearsayError } from '../../../../crdts/errors/error.ts';
+import { storedOf } from '../../../../crdts/deletes/cover.ts';
+import { isMarkPath } from '../../../../crdts/deletes/mark-path.ts';
 import { keysPrefix, nameAt, type Path, SYSTEM } from '../../../../crdts/encoding/path.ts';
 import { EMPTY_RECORD, type Entry, type StoredRecord } from '../../../../crdts/records/record.ts';
-import type { Edit } from '../../../../crdts/records/records.ts';
-import { TRASHED_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
-import { isLedgerPath } from '../../../../crdts/stocks/stock-path.ts';
+import { ID_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
+import { isLedgerPath, openPath, stockRecordAt } from '../../../../crdts/stocks/stock-path.ts';
 import { check, checkNames, isCount } from '../../../platform/system/checks.ts';
 import { BATCH_BYTES_MAX, BATCH_OPERATIONS_MAX } from '../../../runtime/node/limits.ts';
 import type { Write } from '../../../runtime/node/write.ts';
@@ -47,14 +50,26 @@ import { onRights } from '../rights.ts';
 import { type Source, sourceOf } from '../source.ts';
 import { type FileChange, UndoFiles } from './files.ts';
 import { Plan } from './plan.ts';
+import { dependingOn, writeWithRows } from './row-writes.ts';
+import { amountsIn, isShown, recordsOf, type RowChange, rowChangesIn, Undeleted } from './rows.ts';
+import { rowAt } from '../row-keys.ts';
 import { Stacks } from './stacks.ts';
-import { type Batch, bytesOf, hasEffect, isEffective, type OtherChanges, type Step, unrefused } from './step.ts';
+import {
+  type Batch,
+  bytesOf,
+  hasEffect,
+  isEffective,
+  type NewRow,
+  type OtherChanges,
+  type Step,
+  unrefused,
+} from './step.ts';
 import { stockChangesIn } from './stocks.ts';
-import { isSameDot, type TracedEntry } from './trace.ts';
-import { isEditedFlag, unitsOf } from './units.ts';
+import { type Change, isCounter, isSameDot, type TracedEntry } from './trace.ts';
+import { isBookkeeping, keysUnder, presentUnder, unitsOf } from './units.ts';
 import { isUnrecorded, unrecorded } from '../unrecorded.ts';
 import { SLICE_RECORDS } from '../../../../crdts/handles/host.ts';
-import { isShortage } from '../../../../crdts/stocks/stock-records.ts';
+import { generationAt, isShortage } from '../../../../crdts/stocks/stock-records.ts';
 import { accessOf, type SpaceAccess } from '../../../api/access/contract.ts';
 import type { Refusals } from '../../../api/access/local.ts';
 import { isProvisional } from '../../../../crdts/causality/provisional.ts';
@@ -82,6 +97,8 @@ interface Reverting {
   readonly plan: Plan;
   /** What the write does to files. */
   readonly files: readonly FileChange[];
+  /** What it does to rows. */
+  readonly rows: RowChange[];
   readonly dependsOn: readonly Dot[];
 }
 
@@ -144,7 +161,7 @@ export class UndoHistory extends Opaque {
       this.#source.onStep((paths) => whileOpen(() => this.#onChange(paths))),
       onRights(this.#source.store, ({ write }) => this.#keepWritable(write.map(keysPrefix))),
       this.#files.follow((change) =>
-        this.#record(new Map(), { files: [change], documents: [], stocks: [] }, undefined),
+        this.#record(new Map(), { files: [change], documents: [], stocks: [], rows: [] }, undefined),
       ),
       refusals?.subscribe(() => whileOpen(() => this.#applyRefusals())) ?? (() => {}),
     ];
@@ -154,6 +171,8 @@ export class UndoHistory extends Opaque {
    * Reverts the latest step. A step that others have overwritten entirely is dropped, and the one before it is reverted
    * instead. Returns undefined if nothing is left to revert. Throws the errors of any write, and then keeps the step.
    * That includes `SoldOut` and `ShareTooSmall`, if it has to take more from a stock than this replica's share.
+   * Throws `InvalidRow` if a deleted row cannot return, because its parent is missing or a unique value is taken. That
+   * step is dropped, and the row stays in the trash. A row that is purged is listed in `skipped`, also if nothing else is written.
    * The write rejects if a file cannot be brought back: with `FileUnavailable` if its contents are gone.
    */
   readonly undo = (): UndoWrite | undefined => this.#revert(this.#stacks.done);
@@ -205,31 +224,41 @@ export class UndoHistory extends Opaque {
   #revertStep(step: Step, skipped: Set<string>): Write | undefined {
     const plan = new Plan(this.#source, this.#stacks, step, this.#appliedRefusals);
     const { edits, changes, start } = this.#files.plan(plan.files, plan.edits);
-    const reverted = new Set(pathsOf({ files: changes, documents: plan.documents, stocks: plan.stocks }));
+    const { hides, restores, deletes } = plan.rows;
+    const rows = [...hides.keys(), ...restores.keys(), ...deletes];
+    const reverted = new Set(pathsOf({ files: changes, documents: plan.documents, stocks: plan.stocks, rows }));
     for (const { trace } of plan.skipped) skipped.add(nameAt(trace.path, 0));
     for (const path of unrefused(step).flatMap(pathsOf)) if (!reverted.has(path)) skipped.add(nameAt(path, 0));
-    if (edits.length + changes.length === 0) {
+    if (edits.length + changes.length + rows.length === 0) {
       plan.noteWritten(step);
       this.#stacks.pop(step);
-      return undefined;
+      // The user wants a row back that is lost, and would not notice that an earlier step was reverted instead.
+      return plan.hasLostRow ? unrecorded(this.#source, () => this.#host.write([])) : undefined;
     }
-    // Rule 3. `dependsOn` on the first edit holds for the whole batch.
+    // Rule 3:
     // 1. A title is "a". Offline, Ann sets it to "b", and in another step to "c".
     // 2. She undoes the last step, which writes "b" again.
     // 3. A member refuses the step that wrote "b". It must refuse the undo too, or "b" would be stored after all.
     // 4. The step that wrote "c" is on the stack again. Its next undo restores "a".
-    const keys = new Set(edits.map(({ path }) => nameAt(path, 0)));
-    const earlier = this.#refusals && [
-      ...this.#stacks.dependencies(step, keys, this.#trashMarksIn(edits)),
-      ...plan.origins,
-    ];
-    const batch = edits.map((edit, index) =>
-      earlier && index === 0 ? { ...edit, dependsOn: earlier.concat(edit.dependsOn ?? []) } : edit,
-    );
-    this.#reverting = { step, plan, files: changes, dependsOn: batch.flatMap(({ dependsOn = [] }) => dependsOn) };
+    const keys = new Set([...edits, ...hides.keys()].map(({ path }) => nameAt(path, 0)));
+    const earlier = this.#refusals && [...this.#stacks.dependencies(step, keys), ...plan.origins];
+    const dependsOn = [...(earlier ?? []), ...edits.flatMap((edit) => edit.dependsOn ?? [])];
+    const done: RowChange[] = [];
+    this.#reverting = { step, plan, files: changes, rows: done, dependsOn };
     for (const listener of hubOf(this.#source.store).revertListeners) listener(edits.map(({ path }) => path));
-    // Other histories of this store treat the write as somebody else's.
-    const write = unrecorded(this.#source, () => this.#host.write(batch));
+    let write: Write;
+    try {
+      // Other histories of this store treat the write as somebody else's.
+      write = unrecorded(this.#source, () =>
+        rows.length > 0
+          ? writeWithRows(this.#source, plan.rows, edits, earlier, done)
+          : this.#host.write(earlier ? dependingOn(edits, earlier) : edits),
+      );
+    } catch (error) {
+      // The step would fail in the same way each time, and block the ones before it.
+      if (rows.length > 0 && hasCode(error, ['InvalidRow', 'BatchTooLarge'])) this.#stacks.giveUp(step);
+      throw error;
+    }
     const restored = start();
     if (restored === undefined) return write;
     // An undo that only brings back files has no dots, so `#applyRefusals` cannot find its refusal.
@@ -241,48 +270,52 @@ export class UndoHistory extends Opaque {
     return write.waitingFor(restored.then(() => ({ acknowledged: [], missing: [] })));
   }
 
-  /**
-   * Returns the path of `~trashed` for each row in which `edits` change nothing else. The undo of such a *trash mark*
-   * copies no other field, so it depends only on the writes of that mark:
-   *
-   * 1. Offline, Ann edits a task, deletes it into the trash, and undoes the delete.
-   * 2. A member refuses the edit.
-   * 3. If the undo depended on the edit, it would be refused too, and the task would stay in the trash.
-   */
-  #trashMarksIn(edits: readonly Edit[]): Map<string, Path> {
-    const paths = edits.map(({ path }) => path).filter((path) => !isEditedFlag(this.#source, path));
-    const marks = new Map(paths.filter((path) => path.endsWith(TRASHED_SUFFIX)).map((path) => [nameAt(path, 0), path]));
-    for (const path of paths) if (marks.get(nameAt(path, 0)) !== path) marks.delete(nameAt(path, 0));
-    return marks;
-  }
-
   /** Is called right after each local write. `touched` has its records as they were before it. */
   #onWrite(touched: Records, write: Write): void {
     if (this.#reverting === null) {
       if (isUnrecorded(this.#source) || !this.#isRecorded([...touched.keys(), ...this.#files.reportedPaths])) return;
       this.#applyRefusals(touched);
     }
+    const host = this.#host;
+    const rows = this.#reverting?.rows ?? rowChangesIn(this.#source, touched, this.#noted);
+    const undeleted = new Undeleted(host, rows);
+    const inserted = new Set(rows.flatMap(({ type, path }) => (type === 'inserted' ? path : [])));
+    const isOfNewRow = (path: Path): boolean => {
+      const map = inserted.size > 0 ? rowAt(this.#source, path) : undefined;
+      if (map === undefined || !inserted.has(map)) return false;
+      if (!undeleted.isReplaced(map)) return this.#reverting === null;
+      const stock = stockRecordAt(path);
+      return stock !== null && generationAt(host, openPath(stock.map, stock.generation)).exists;
+    };
+    const isGone = (path: Path): boolean => {
+      const map = rowAt(this.#source, path);
+      return map !== undefined && !isShown(undeleted, map) && touched.get(map + ID_SUFFIX)?.every(isNotLive) === true;
+    };
+    // What is left is what the batch has done to plain keys and to the rows that it found.
+    const before = new Map<Path, readonly Entry[]>();
+    for (const [path, entries] of touched)
+      if (!isMarkPath(path) && !isOfNewRow(path) && !isGone(path)) before.set(path, undeleted.earlier(path, entries));
     // Documents and the ledgers of stocks are not restored record by record. They become `OtherChanges`.
-    const isChanged = ([path, before]: [Path, readonly Entry[]]): boolean =>
+    const isChanged = ([path, entries]: [Path, readonly Entry[]]): boolean =>
       path[0] !== SYSTEM &&
       documentsAt(path) === null &&
       !isLedgerPath(path) &&
-      !isEditedFlag(this.#source, path) &&
-      !isSameRecord(before, this.#host.entries(path));
-    const records = new Map([...touched].filter(isChanged));
+      !isBookkeeping(this.#source, path) &&
+      !isSameRecord(entries, undeleted.entries(path));
+    const records = new Map([...before].filter(isChanged));
     const files = this.#reverting?.files ?? this.#files.changesIn(records);
-    const documents = this.#reverting?.plan.documents ?? documentsDeletedBy(touched, this.#host);
-    this.#record(records, { files, documents, stocks: stockChangesIn(touched, this.#host) }, write);
+    const documents = this.#reverting?.plan.documents ?? documentsDeletedBy(before, undeleted);
+    this.#record(records, { files, documents, stocks: stockChangesIn(before, undeleted), rows }, write, touched);
   }
 
-  /** Puts a write on the stacks. `records` are as they were before it. `write` is undefined for an upload. */
-  #record(records: Records, others: OtherChanges, write: Write | undefined): void {
+  /** Puts a write on the stacks. `records` and `touched` are as they were before it. `write` is undefined for an upload. */
+  #record(records: Records, others: OtherChanges, write: Write | undefined, touched = records): void {
     const reverting = this.#reverting;
     this.#reverting = null;
     const paths = [...records.keys(), ...pathsOf(others)];
     if (reverting === null && !this.#isRecorded(paths)) return;
     if (records.size > BATCH_OPERATIONS_MAX) return this.clear();
-    const batch = this.#batchOf(records, others, write, reverting);
+    const batch = this.#batchOf(records, touched, others, write, reverting);
     if (reverting === null) {
       const monoMs = performance.now();
       this.#stacks.add(batch, monoMs < this.#groupEndMs);
@@ -319,34 +352,54 @@ export class UndoHistory extends Opaque {
   }
 
   /** Adds a change to the trace of each record that the write has changed or relied on, and returns them as a batch. */
-  #batchOf(records: Records, others: OtherChanges, write: Write | undefined, reverting: Reverting | null): Batch {
+  #batchOf(
+    records: Records,
+    touched: Records,
+    others: OtherChanges,
+    write: Write | undefined,
+    reverting: Reverting | null,
+  ): Batch {
     const [isReversal, dependsOn] = [reverting !== null, reverting?.dependsOn ?? []];
     const info = { number: ++this.#batchCount, write, isReversal, dependsOn, isRefused: false };
-    const units = unitsOf(this.#source, records);
-    for (const { isRow, prefix, existedBefore, existedAfter, paths } of units) {
-      if (!isRow || existedBefore === existedAfter) continue;
-      // An insert or delete also covers the fields that this history has removed before:
-      // 1. Offline, Ann removes the tag "x" from a task. Then she deletes the task, which has no "x" to remove.
-      // 2. A member refuses the removal of the tag. So the deleted task had "x" after all.
-      // 3. The undo of the delete must restore "x", and needs a change of that record to do so.
-      for (const { path } of this.#stacks.tracesOf(nameAt(prefix, 0)))
-        if (path.startsWith(prefix) && this.#host.entries(path).length > 0) paths.add(path);
-    }
-    // An anchor (units.ts) gets a change even if it was not written. Its trace then notices if somebody else deletes
-    // the row or moves the new item.
-    const reliedOn = units.flatMap(({ isRow, existedBefore, anchor, paths }) =>
-      isRow || !existedBefore ? [anchor, ...paths] : [],
-    );
-    // In a follower tab, an entry has a placeholder for its dot until the leader has applied its write.
-    const noted = (entry: Entry): TracedEntry =>
-      isProvisional(entry) ? { ...entry, pending: this.#host.shared.pendingWriteOf(entry) } : entry;
-    const changes = Array.from(new Set([...records.keys(), ...reliedOn]), (path) => {
-      const after = this.#host.entries(path).map(noted);
-      return this.#stacks
+    const nowMs = this.#host.nowMs();
+    const undeleted = new Undeleted(this.#host, others.rows);
+    const units = unitsOf(this.#source, undeleted, records);
+    const changeAt = (path: Path, before: readonly Entry[] | undefined, after: readonly Entry[]): Change =>
+      this.#stacks
         .traceAt(path, { isMember: this.#isMember, read: this.#read })
-        .add(info, records.get(path)?.map(noted) ?? after, after, this.#host.nowMs(), this.#appliedRefusals);
-    });
-    return { info, changes, units, ...others };
+        .add(info, this.#allNoted(before ?? after), this.#allNoted(after), nowMs, this.#appliedRefusals);
+    // An anchor (units.ts) gets a change even if it was not written. Its trace then notices if somebody else replaces
+    // the row or moves the new item.
+    const reliedOn = [
+      ...units.flatMap(({ isRow, existedBefore, anchor }) => (isRow || !existedBefore ? anchor : [])),
+      ...others.rows.flatMap(({ type, path }) => (type === 'inserted' ? [] : path + ID_SUFFIX)),
+    ];
+    const changes = Array.from(new Set([...records.keys(), ...reliedOn]), (path) =>
+      changeAt(path, records.get(path), undeleted.entries(path)),
+    );
+    // The traces of a new row tell its undo whether others have changed it.
+    const newRows = new Map<Path, NewRow>();
+    for (const row of others.rows) {
+      if (row.type !== 'inserted') continue;
+      const shown = recordsOf(row, this.#host, undeleted);
+      for (const path of [...presentUnder(shown, row.path, nowMs)]) {
+        if (isCounter(path) || documentsAt(path) !== null || isBookkeeping(this.#source, path)) continue;
+        const before = reverting === null ? touched.get(path) : undefined;
+        changes.push(Object.assign(changeAt(path, before, shown.entries(path)), { isOfNewRow: true as const }));
+      }
+      const pathsUnder = new Set(presentUnder(shown, keysUnder(row.path), nowMs, touched));
+      newRows.set(row.path, { amounts: amountsIn(shown, row.path), pathsUnder });
+    }
+    return { info, changes, units, newRows, ...others };
+  }
+
+  /** In a follower tab, an entry has a placeholder for its dot until the leader has applied its write. */
+  readonly #noted = (entry: Entry): TracedEntry =>
+    isProvisional(entry) ? { ...entry, pending: this.#host.shared.pendingWriteOf(entry) } : entry;
+
+  /** Keeps the reference to the covered dots. */
+  #allNoted(entries: readonly Entry[]): readonly TracedEntry[] {
+    return Object.assign(entries.map(this.#noted), { stored: storedOf(entries) });
   }
 
   /**
@@ -407,12 +460,14 @@ export class UndoHistory extends Opaque {
   }
 }
 
+const isNotLive = ({ kind }: Entry): boolean => kind !== 'live';
+
 const isSameRecord = (a: readonly Entry[], b: readonly Entry[]): boolean =>
   a.length === b.length && a.every((entry, i) => isSameDot(entry, b[i] as Entry));
 
-/** Returns one path for each file, stock and document. */
-const pathsOf = ({ files, documents, stocks }: OtherChanges): Path[] => [
-  ...[...files, ...stocks].map(({ path }) => path),
+/** Returns one path for each file, stock, row and document. */
+const pathsOf = ({ files, documents, stocks, rows }: OtherChanges): Path[] => [
+  ...[...files, ...stocks, ...rows].map(({ path }) => path),
   ...documents.map(({ start }) => start),
 ];
 
@@ -428,9 +483,9 @@ function isRefused(dots: readonly Dot[], refused: Dots): boolean {
 }
 
 function fitsOneBatch(batch: Batch): boolean {
-  const changes = batch.changes.filter(isEffective);
-  const rows = batch.units.filter(({ isRow }) => isRow);
-  const count =
-    changes.length + batch.files.length + rows.length + batch.documents.flatMap(({ parts }) => parts).length;
+  const changes = batch.changes.filter((change) => !change.isOfNewRow && isEffective(change));
+  // An edit of a row writes `~edited`. A restore also writes `~trashed` and the mark.
+  const rowCount = batch.units.filter(({ isRow }) => isRow).length + 3 * batch.rows.length;
+  const count = changes.length + batch.files.length + rowCount + batch.documents.flatMap(({ parts }) => parts).length;
   return count <= BATCH_OPERATIONS_MAX && bytesOf({ ...batch, changes, files: [] }) <= BATCH_BYTES_MAX;
 }

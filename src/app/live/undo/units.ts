@@ -1,7 +1,8 @@
 /**
- * Finds the rows of collections and the items of lists that a batch has touched. Each is a *unit*: it has many records,
- * but an undo must remove or restore it whole (plan.ts).
+ * Finds the rows of collections and the items of lists in which a batch has changed records. Each is a *unit*: it has many
+ * records, but an undo must revert or leave it whole (plan.ts). rows.ts has the inserts and deletes of rows.
  */
+import type { ReadableRecords } from '../../../../crdts/deletes/covered-records.ts';
 import { isPresent } from '../../../../crdts/handles/host.ts';
 import { AT, ITEM, TO } from '../../../../crdts/lists/list-fields.ts';
 import {
@@ -16,7 +17,7 @@ import {
 } from '../../../../crdts/encoding/path.ts';
 import { isPosition } from '../../../../crdts/lists/positions.ts';
 import type { Entry } from '../../../../crdts/records/record.ts';
-import { EDITED_SUFFIX, ID_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
+import { EDITED_SUFFIX, ID_SUFFIX, TRASHED_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
 import { rowAt } from '../row-keys.ts';
 import type { Source } from '../source.ts';
 
@@ -25,8 +26,8 @@ export interface Unit {
   readonly prefix: Path;
   readonly isRow: boolean;
   /**
-   * The record by which a history notices what others do to the unit as a whole. For a row it is the id, which inserts
-   * and deletes write. For an item it is the register that a move writes.
+   * The record by which a history notices what others do to the unit as a whole. For a row it is the id.
+   * For an item it is the register that a move writes.
    */
   readonly anchor: Path;
   /** Whether the device showed the unit before and after the batch. A later refusal does not change these. */
@@ -34,28 +35,18 @@ export interface Unit {
   readonly existedAfter: boolean;
   /** The unit's records that the batch has changed or relied on. */
   readonly paths: Set<Path>;
-  /** For a row that the batch created: the records that `keysUnder` had already. Others have not added those since. */
-  readonly pathsUnder: ReadonlySet<Path> | undefined;
 }
 
 type Records = ReadonlyMap<Path, readonly Entry[]>;
 
 /** Call right after a write, with the records as they were before it. An enclosing unit precedes those inside it. */
-export function unitsOf(source: Source, earlier: Records): Unit[] {
+export function unitsOf(source: Source, records: ReadableRecords, earlier: Records): Unit[] {
   const units = new Map<Path, Unit>();
   const newUnit = (prefix: Path, anchor: Path, isRow: boolean): Unit => {
     const start = isRow ? anchor : prefix;
-    const [existedBefore, existedAfter] = [exists(source, start, earlier), exists(source, start)];
-    const under = isRow && !existedBefore ? [...presentUnder(source, keysUnder(prefix), earlier)] : undefined;
-    return {
-      prefix,
-      isRow,
-      anchor,
-      existedBefore,
-      existedAfter,
-      paths: new Set(),
-      pathsUnder: under && new Set(under),
-    };
+    const nowMs = source.access.nowMs();
+    const [existedBefore, existedAfter] = [exists(records, start, nowMs, earlier), exists(records, start, nowMs)];
+    return { prefix, isRow, anchor, existedBefore, existedAfter, paths: new Set() };
   };
   for (const path of earlier.keys()) {
     const addTo = (prefix: Path, anchor: Path, isRow: boolean): void => {
@@ -73,23 +64,29 @@ export function unitsOf(source: Source, earlier: Records): Unit[] {
 }
 
 /** Yields the paths of the present records. `earlier` overrides those of the store. */
-export function* presentUnder(source: Source, prefix: Path, earlier?: Records): Generator<Path> {
-  const host = source.access;
-  for (const [path, entries] of host.scan(prefix, endOfPrefix(prefix)))
-    if (isPresent(path, earlier?.get(path) ?? entries, host.nowMs())) yield path;
+export function* presentUnder(
+  records: ReadableRecords,
+  prefix: Path,
+  nowMs: number,
+  earlier?: Records,
+): Generator<Path> {
+  for (const [path, entries] of records.scan(prefix, endOfPrefix(prefix)))
+    if (isPresent(path, earlier?.get(path) ?? entries, nowMs)) yield path;
 }
 
-export function exists(source: Source, prefix: Path, earlier?: Records): boolean {
-  const [first] = presentUnder(source, prefix, earlier);
+export function exists(records: ReadableRecords, prefix: Path, nowMs: number, earlier?: Records): boolean {
+  const [first] = presentUnder(records, prefix, nowMs, earlier);
   return first !== undefined;
 }
 
 /** The prefix of the keys under a row's own, such as `tasks/7/files/`. */
 export const keysUnder = (row: Path): Path => keysPrefix(`${nameAt(row, 0)}/`);
 
-/** Returns true for the flag that marks a row as edited. It is bookkeeping, and is never reverted. */
-export const isEditedFlag = (source: Source, path: Path): boolean =>
-  path.endsWith(EDITED_SUFFIX) && rowAt(source, path) === path.slice(0, -EDITED_SUFFIX.length);
+/** Returns true for the fields that say that a row was edited or restored. They are never reverted. */
+export const isBookkeeping = (source: Source, path: Path): boolean =>
+  [EDITED_SUFFIX, TRASHED_SUFFIX].some(
+    (suffix) => path.endsWith(suffix) && rowAt(source, path) === path.slice(0, -suffix.length),
+  );
 
 /** The register that holds the position of a moved item. */
 export const positionOf = (list: Path, id: string): Path =>
