@@ -19,7 +19,7 @@
 import { Clock } from '../causality/clock.ts';
 import type { Dot } from '../causality/dot.ts';
 import { Reader, Writer } from '../encoding/bytes.ts';
-import { endOfName, type Path, SYSTEM } from '../encoding/path.ts';
+import { endOfName, PATH_BYTES_MAX, type Path } from '../encoding/path.ts';
 import type { Value } from '../encoding/value.ts';
 import { unlessMalformed } from '../errors/corruption.ts';
 import { type Entry, namesOf } from '../records/record.ts';
@@ -27,7 +27,7 @@ import type { Edit } from '../records/records.ts';
 import { type Chain, greatest, markOf, readMark } from '../types/chains.ts';
 import { replaceChunks } from '../types/chunks.ts';
 import { decodeValue, encodeValue } from '../types/register.ts';
-import { MARK_SUFFIX } from './mark-path.ts';
+import { MARK_SUFFIX, mayBeMarked } from './mark-path.ts';
 
 /**
  * The index of a kind is stored.
@@ -72,47 +72,53 @@ export interface Deletion extends Mark {
 const ID = /^[\w-]{1,32}$/;
 const writer = new Writer();
 
-function bytesOf(clock: Clock): Uint8Array {
-  clock.write(writer.reset());
-  return writer.finish();
-}
-
-/** Throws `ValueTooLarge`. */
+/** The value is one byte array. Throws `ValueTooLarge`. */
 export function encodeMark({ kind, id, atMs, retentionMs, seen, totals, parent, reference }: Mark): Uint8Array {
-  const value: Value[] = [KINDS.indexOf(kind), id, atMs, retentionMs, bytesOf(seen), markOf(totals)];
-  if (parent !== undefined) value.push(parent);
-  if (reference !== undefined) value.push(reference.suffix, bytesOf(reference.dots));
-  return encodeValue(value);
+  const chains = markOf(totals);
+  writer.reset().byte(KINDS.indexOf(kind));
+  writer.byteStringBlob(id);
+  writer.varint(atMs);
+  writer.varint(retentionMs);
+  writer.blob(chains);
+  seen.write(writer);
+  if (parent !== undefined) writer.byteStringBlob(parent.slice(0, -1));
+  if (reference !== undefined) writer.byteStringBlob(reference.suffix);
+  reference?.dots.write(writer);
+  return encodeValue(writer.finish());
 }
 
-const isTime = (value: unknown): value is number => Number.isSafeInteger(value) && (value as number) >= 0;
-const isBytes = (value: unknown): value is Uint8Array => value instanceof Uint8Array;
-const isPath = (value: unknown): value is Path => typeof value === 'string' && /^[\0-\xff]{1,1000}$/.test(value);
-const isKey = (value: unknown): value is Path =>
-  isPath(value) && value[0] !== SYSTEM && endOfName(value, 0) === value.length;
+/** Each write of a mark reads it several times. */
+const decoded = new WeakMap<Uint8Array, Mark | null>();
 
-/** Returns null for a value that is no mark. Any writer of the key can store one, and it hides nothing. */
-export const decodeMark = (body: Uint8Array): Mark | null =>
-  unlessMalformed((): Mark | null => {
-    const value = decodeValue(body);
-    if (!Array.isArray(value)) return null;
-    const [index, id, atMs, retentionMs, seen, totals, parent, suffix, dots] = value as unknown[];
-    const kind = typeof index === 'number' ? KINDS[index] : undefined;
-    if (kind === undefined || typeof id !== 'string' || !ID.test(id) || !isTime(atMs) || !isTime(retentionMs))
-      return null;
-    if (!isBytes(seen) || !isBytes(totals)) return null;
-    const mark = { kind, id, atMs, retentionMs, seen: Clock.read(new Reader(seen)), totals: readMark(totals) };
-    if (value.length === 6) return mark;
-    if (!isKey(parent)) return null;
-    if (value.length === 7) return { ...mark, parent };
-    if (value.length > 9 || !isPath(suffix) || !isBytes(dots)) return null;
-    return { ...mark, parent, reference: { suffix, dots: Clock.read(new Reader(dots)) } };
-  });
+/** Returns null for a value that is no mark. Any writer of the key can store one, and it hides nothing. The result must not be changed. */
+export function decodeMark(body: Uint8Array): Mark | null {
+  let mark = decoded.get(body);
+  if (mark === undefined) decoded.set(body, (mark = unlessMalformed(() => readValueAsMark(decodeValue(body)))));
+  return mark;
+}
+
+function readValueAsMark(value: Value): Mark | null {
+  if (!(value instanceof Uint8Array)) return null;
+  const reader = new Reader(value);
+  const kind = KINDS[reader.byte()];
+  const [id, atMs, retentionMs] = [reader.byteStringBlob(), reader.varint(), reader.varint()];
+  const totals = readMark(reader.blob());
+  const seen = Clock.read(reader);
+  const parent = reader.done ? undefined : `${reader.byteStringBlob()}\0`;
+  const reference = reader.done ? undefined : { suffix: reader.byteStringBlob(), dots: Clock.read(reader) };
+  const isKey = parent === undefined || (mayBeMarked(parent) && endOfName(parent, 0) === parent.length);
+  const fits = Math.max(parent?.length ?? 0, reference?.suffix.length ?? 0) <= PATH_BYTES_MAX;
+  if (kind === undefined || !ID.test(id) || !isKey || !fits || !reader.done) return null;
+  return { kind, id, atMs, retentionMs, seen, totals, parent, reference };
+}
 
 export const isSameDeletion = (a: Mark, b: Mark): boolean => a.id === b.id && a.parent === b.parent;
 
 /** Returns the deletions among the dots of a mark's register, the earliest first. */
 export function deletionsIn(entries: readonly Entry[]): Deletion[] {
+  const only = entries.length === 1 && entries[0]!.kind === 'live' ? decodeMark(entries[0]!.body) : null;
+  if (only !== null) return isState(only.kind) ? [deletionWith(only, only, undefined, entries)] : [];
+  if (!entries.some(({ kind }) => kind === 'live')) return [];
   const groups = new Map<string, (readonly [Mark, Entry])[]>();
   for (const entry of entries) {
     const mark = entry.kind === 'live' ? decodeMark(entry.body) : null;
@@ -126,22 +132,51 @@ export function deletionsIn(entries: readonly Entry[]): Deletion[] {
 function deletionOf(marks: readonly (readonly [Mark, Entry])[]): Deletion[] {
   // Replicas hold the dots in any order, and must pick the same one.
   const [main] = marks
-    .filter(([{ kind }]) => kind !== 'addition' && kind !== 'closure')
+    .filter(([{ kind }]) => isState(kind))
     .sort(
       ([a, x], [b, y]) => KINDS.indexOf(b.kind) - KINDS.indexOf(a.kind) || x.n - y.n || (x.actor < y.actor ? -1 : 1),
     )
     .map(([mark]) => mark);
   if (main === undefined) return [];
   let closure: Deletion['closure'];
+  const [seen, dots] = [new Clock(), new Clock()];
   for (const [mark, { actor, n }] of marks) {
     if (mark.kind === 'closure' && mark.atMs < (closure?.atMs ?? Infinity)) closure = { actor, n, atMs: mark.atMs };
-    if (mark === main) continue;
-    main.seen.addAll(mark.seen);
-    if (mark.reference !== undefined) main.reference?.dots.addAll(mark.reference.dots);
+    seen.addAll(mark.seen);
+    if (mark.reference !== undefined) dots.addAll(mark.reference.dots);
   }
-  const totals = marks.length === 1 ? main.totals : [...greatest(marks.flatMap(([mark]) => mark.totals)).values()];
-  return [{ ...main, kind: main.kind as DeleteState, totals, closure, entries: marks.map(([, entry]) => entry) }];
+  const totals = [...greatest(marks.flatMap(([mark]) => mark.totals)).values()];
+  const reference = main.reference && { suffix: main.reference.suffix, dots };
+  return [
+    deletionWith(
+      main,
+      { seen, totals, reference },
+      closure,
+      marks.map(([, entry]) => entry),
+    ),
+  ];
 }
+
+const isState = (kind: MarkKind): kind is DeleteState => kind !== 'addition' && kind !== 'closure';
+
+/** It lists all fields, because V8 builds `{ ...mark, … }` through slow transitions. */
+const deletionWith = (
+  { kind, id, atMs, retentionMs, parent }: Mark,
+  { seen, totals, reference }: Pick<Mark, 'seen' | 'totals' | 'reference'>,
+  closure: Deletion['closure'],
+  entries: readonly Entry[],
+): Deletion => ({
+  kind: kind as DeleteState,
+  id,
+  atMs,
+  retentionMs,
+  seen,
+  totals,
+  parent,
+  reference,
+  closure,
+  entries,
+});
 
 /** Whether a user may still undo the delete. */
 export const isRestorable = ({ kind, closure }: Deletion): boolean => kind === 'open' && closure === undefined;
@@ -153,6 +188,8 @@ const ITEMS_MAX = 10_000;
 
 /** Returns the edits that add a mark to the key with this prefix, in place of `replaced`. A large mark takes several. */
 export function addMark(key: Path, mark: Mark, replaced: readonly Entry[] = []): Edit[] {
+  if (mark.seen.intervalCount + mark.totals.length < ITEMS_MAX)
+    return [replaceChunks(key + MARK_SUFFIX, namesOf(replaced), encodeMark(mark))];
   const parts = [{ ...mark, seen: new Clock(), totals: [] as Chain[] }];
   let count = 0;
   const next = (): (typeof parts)[number] => {
@@ -182,7 +219,20 @@ export function withRenamedDots(
 ): Uint8Array {
   const mark = decodeMark(body);
   if (mark === null) return body;
-  rename(mark.seen);
-  if (mark.reference !== undefined) rename(mark.reference.dots);
-  return encodeMark(keeps === undefined ? mark : { ...mark, totals: mark.totals.filter(keeps) });
+  const seen = mark.seen.clone();
+  const reference = mark.reference && { suffix: mark.reference.suffix, dots: mark.reference.dots.clone() };
+  rename(seen);
+  if (reference !== undefined) rename(reference.dots);
+  if (
+    seen.equals(mark.seen) &&
+    reference?.dots.equals(mark.reference!.dots) !== false &&
+    (keeps === undefined || mark.totals.every(keeps))
+  )
+    return body;
+  return encodeMark({
+    ...mark,
+    seen,
+    reference,
+    totals: keeps === undefined ? mark.totals : mark.totals.filter(keeps),
+  });
 }

@@ -44,7 +44,7 @@ import { describeCollection } from '../schema-description/describe.ts';
 import { isRemoval, type ProposedRow, proposedRows, RowDecoder, type RowState } from './proposed-row.ts';
 import { checkParents, checkUnique, isLostOrphan } from './relation-rules.ts';
 import { acceptsLateSeed } from './seed-rules.ts';
-import { checkPurge, isTrashRemains, onlyMarks, trashActionsOf } from './trash-rules.ts';
+import { checkPurge, isTrashRemains, onlyMarks, trashActionsOf, RESTORED } from './trash-rules.ts';
 import { PURGED_REASON, snapshotOf } from '../relations/relations.ts';
 import { describe, type Issue } from '../schema/validation.ts';
 import { NO_ROW_REASON } from '../../../core/cluster/notices.ts';
@@ -254,6 +254,7 @@ class RowChecker {
     const [after] = row.existsAfter ? row.outcomes() : [];
     const state = row.before ?? after;
     if (marking.isTooLate || (state === undefined && actions.includes('restore'))) return PURGED_REASON;
+    if (marking.hasMetRestore && state !== undefined) return RESTORED;
     // Without a row, the marks hide only leftovers.
     if (state === undefined) return true;
     for (const action of actions) {

@@ -16,7 +16,7 @@ import { isRemoval, type ProposedRow } from './proposed-row.ts';
 import { isEdited, onlyAdds } from './relation-rules.ts';
 import { mapOf, PURGED_REASON, snapshotOf } from '../relations/relations.ts';
 
-const RESTORED = 'Somebody has restored it from the trash meanwhile.';
+export const RESTORED = 'Somebody has restored it from the trash meanwhile.';
 const NOT_IN_TRASH = 'Only a row in the trash can be purged.';
 const ONLY_MEMBERS_CLOSE = 'The mark of the trash cannot be a default.';
 const BEING_PURGED = 'A row with this id is still being purged.';

@@ -185,7 +185,17 @@ export class BatchMarks implements DeletesView {
       (each) =>
         each.parent === undefined && !isRestorable(each) && !isClosedUnseen(each, this.after.stored(key + MARK_SUFFIX)),
     );
-    return { actions: [...actions], follows, isTooLate, undone: removed.flatMap(({ entries }) => entries.slice(0, 1)) };
+    const restores = ofKind(this.before.stored(key + TYPE_BYTES.map + TRASHED_SUFFIX), 'live');
+    const hasMetRestore = newIn(after, before).some(
+      ({ kind, seen }) => kind !== 'open' && restores.some(({ actor, n }) => !seen.has(actor, n)),
+    );
+    return {
+      hasMetRestore,
+      actions: [...actions],
+      follows,
+      isTooLate,
+      undone: removed.flatMap(({ entries }) => entries.slice(0, 1)),
+    };
   }
 }
 

@@ -81,6 +81,8 @@ export class Purger {
   readonly #engine: Engine;
   readonly #stored: ReadableRecords;
   readonly #changed = new Set<Path>();
+  /** The keys that have lost a deletion, with its id. Their children may have to lose it too. */
+  readonly #lifted: (readonly [key: Path, id: string])[] = [];
   /** The keys that lack a cause or are corrupt. The next sweep visits them again. */
   readonly #postponed = new Set<Path>();
   /** By the prefix of their collection. */
@@ -106,16 +108,16 @@ export class Purger {
   changed(path: Path, before: readonly Entry[], after: readonly Entry[]): void {
     if (!isMarkPath(path)) return void (this.#engine.marks.has(path) && this.#note(keyPrefixOf(path)));
     const key = keyPrefixOf(path);
-    if (except(ofKind(before, 'live'), after).length + except(ofKind(after, 'live'), before).length === 0) return;
-    this.#note(key);
     const [had, has] = [deletionsIn(before), deletionsIn(after)];
-    if (
-      has.some((each) => each.parent === undefined && !had.some(({ id, kind }) => id === each.id && kind === each.kind))
-    )
-      this.#stamp(key);
-    for (const { id } of had)
-      if (!has.some((each) => each.id === id))
-        for (const child of this.#engine.marks.childrenOf(id, key)) if (!this.#note(child)) break;
+    const isNew = (each: Deletion): boolean => !had.some(({ id, kind }) => id === each.id && kind === each.kind);
+    if (has.some((each) => each.parent === undefined && isNew(each))) this.#stamp(key);
+    for (const { id } of had) if (!has.some((each) => each.id === id)) this.#lifted.push([key, id]);
+    // What this member does to a child follows from its parent, so a large delete needs no visit for each.
+    const isOwnChange =
+      except(after, before).some(({ actor }) => actor === this.#engine.actor) &&
+      [...had, ...has].every(({ parent }) => parent !== undefined) &&
+      has.length + had.length === 1;
+    if (!isOwnChange) this.#note(key);
   }
 
   #note(key: Path): boolean {
@@ -142,15 +144,24 @@ export class Purger {
 
   /** Whether `step` has work. */
   get isDue(): boolean {
-    return this.#changed.size + this.#tasks.size > 0;
+    return this.#changed.size + this.#lifted.length + this.#tasks.size > 0;
   }
 
   /** Call before each commit, so that a repair mostly reaches other replicas together with its cause. */
-  visitChanged(limit = STEP_WORK): void {
-    for (const key of this.#changed) {
-      if (limit-- === 0) return;
-      this.#changed.delete(key);
-      this.#visit(key);
+  visitChanged(): void {
+    for (let left = STEP_WORK; left > 0; left--) {
+      const [key] = this.#changed;
+      if (key !== undefined) {
+        this.#changed.delete(key);
+        this.#visit(key);
+        continue;
+      }
+      const [parent, id] = this.#lifted.pop() ?? [];
+      if (id === undefined) return;
+      for (const child of this.#engine.marks.childrenOf(id, parent)) if (!this.#note(child)) break;
+      // After a whole restore, no key has that id any more.
+      const [other] = this.#engine.marks.childrenOf(id);
+      while (other === undefined && this.#lifted.at(-1)?.[1] === id) this.#lifted.pop();
     }
   }
 
@@ -396,7 +407,12 @@ export class Purger {
       if (++count > STEP_WORK) yield;
     }
     const rest = removesMark ? find() : undefined;
-    if (rest !== undefined) this.#write([removeMarks(key, [rest])]);
+    if (rest !== undefined) {
+      this.#write([removeMarks(key, [rest])]);
+      // Its children have gone before it.
+      if (this.#lifted.at(-1)?.[0] === key && parent !== undefined) this.#lifted.pop();
+      if (this.#engine.marks.coverAt(key) === undefined && parent !== undefined) this.#changed.delete(key);
+    }
     yield;
   }
 

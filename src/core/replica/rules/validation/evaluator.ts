@@ -29,6 +29,9 @@ import { indexNotReady } from './reader.ts';
 /** The reason that a leaf is given for a write that depends on a refused write. */
 export const DEPENDS_ON_REFUSED = 'It depends on an earlier change, which was refused.';
 
+/** A delete stores marks, which for a small row are several times its size. Up to this factor, it still counts as making room. */
+const MARK_BYTES_A_BYTE = 16;
+
 export interface EvaluatorParts {
   readonly core: Core;
   readonly wallMs: () => number;
@@ -118,7 +121,7 @@ export class Evaluator {
     return path === undefined ? null : { path, key: nameAt(path, 0), reason: DEPENDS_ON_REFUSED };
   }
 
-  /** A batch that does not grow is always allowed, so that a user can make room. */
+  /** A delete, and a batch that stores no more, are always allowed. So a user can make room, and undo that. */
   #checkQuota(
     changes: readonly Change[],
     earlier: readonly Change[],
@@ -137,7 +140,8 @@ export class Evaluator {
     const storedGrowth = growthBy(all);
     const shown = this.#runner.deletesIn([], all, nowMs)?.forQuota();
     const growth = shown === undefined ? storedGrowth : growthBy(shown);
-    if (Math.max(growth, storedGrowth) <= 0 || usage.of(token, quota) + storedGrowth <= quota) return null;
+    if (storedGrowth <= MARK_BYTES_A_BYTE * Math.max(0, -growth) || usage.of(token, quota) + storedGrowth <= quota)
+      return null;
     const prefixes = quotaPrefixesOf(token);
     const deleted = features.deletedBytes(prefixes);
     const fits = growth <= 0 || usage.of(token, quota + deleted) - deleted + growth <= quota;

@@ -186,6 +186,8 @@ export interface Marking {
   readonly follows: readonly string[];
   /** It undoes a delete that is purged, or that it knows to be closed. */
   readonly isTooLate: boolean;
+  /** It purges a row that somebody has restored meanwhile. */
+  readonly hasMetRestore: boolean;
   /** One mark of each delete that it undoes. */
   readonly undone: readonly Entry[];
 }
