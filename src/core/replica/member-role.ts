@@ -123,6 +123,7 @@ export class MemberRole implements RoleHooks {
       core,
       now,
       horizon: () => this.horizon,
+      others: () => parts.tombstones.others(),
       write: (edits) => writing.applyWhole(edits),
       rank: () => this.trashNotes.rank,
       mayBeOutdated: (writtenMs) => this.recovery.mayBeOutdated(writtenMs, now().wallMs),

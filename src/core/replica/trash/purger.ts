@@ -32,7 +32,9 @@ import { type Entry, except, ofKind } from '../../../../crdts/records/record.ts'
 import type { Edit } from '../../../../crdts/records/records.ts';
 import { readChecksummed, withChecksum } from '../../sync/checksummed.ts';
 import type { Core, Now } from '../../sync/core.ts';
+import type { Other } from '../../sync/tombstones/tombstones.ts';
 import type { Horizon } from '../members/horizon.ts';
+import { Heard } from '../retries/heard.ts';
 import { additionsForCopies } from './covered-copies.ts';
 
 /** How long a closed row stays stored, for a device that has restored or moved it offline. */
@@ -57,6 +59,8 @@ export interface PurgerParts {
   readonly core: Core;
   readonly now: () => Now;
   readonly horizon: () => Horizon;
+  /** The other holders, with their last known clocks. */
+  readonly others: () => readonly Other[];
   readonly write: (edits: readonly Edit[]) => unknown;
   /** This member's position among the holders, or undefined if it is none. */
   readonly rank: () => number | undefined;
@@ -89,6 +93,8 @@ export class Purger {
   readonly #roots = new Map<Path, Map<Path, Root>>();
   /** The longer tasks, by name. They take turns, after the changed keys. */
   readonly #tasks = new Map<string, Work>();
+  /** The horizon knows which events are stable only while a holder is away. */
+  readonly #heard = new Heard();
   #isPassDue = true;
   #lookedMs = 0;
 
@@ -192,7 +198,7 @@ export class Purger {
     if (!this.#tasks.has(name)) this.#tasks.set(name, work());
   }
 
-  sweep({ wallMs }: Now): void {
+  sweep({ wallMs, monoMs }: Now): void {
     for (const key of this.#postponed) this.#note(key);
     this.#postponed.clear();
     if (this.#isPassDue && this.#engine.marks.isComplete && !this.#tasks.has('all')) {
@@ -207,8 +213,9 @@ export class Purger {
     this.#lookedMs = wallMs;
     const due: Path[] = [];
     for (const roots of this.#roots.values()) for (const [key, { dueMs }] of roots) if (dueMs <= wallMs) due.push(key);
-    if (due.length === 0) this.waitingSinceMs = undefined;
-    else this.#begin('due', () => this.#visitEach(due));
+    if (due.length === 0) return void (this.waitingSinceMs = undefined);
+    this.#heard.update(this.#engine.clock, this.#parts.others(), monoMs);
+    this.#begin('due', () => this.#visitEach(due));
   }
 
   *#visitEach(keys: Iterable<Path>): Work {
@@ -298,7 +305,7 @@ export class Purger {
       closing = [];
     }
     if (dueMs + rank * TURN_MS > wallMs) return dueMs + rank * TURN_MS;
-    const isHeard = horizon.heardMs >= dueMs && closing.every((dot) => horizon.isStable(dot));
+    const isHeard = horizon.heardMs >= dueMs && closing.every((dot) => this.#heard.has(dot) || horizon.isStable(dot));
     if (!isHeard) this.waitingSinceMs ??= wallMs;
     if (!isHeard || mayBeOutdated(root.atMs) || this.#postponed.has(key)) return dueMs;
     if (closing.length > 0) this.#beginErasing(key, root.id);
