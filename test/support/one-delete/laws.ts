@@ -19,14 +19,15 @@ import {
   at,
   type Entry,
   flagOf,
+  isAddition,
   isBookkeeping,
   isInsertedTwice,
   isMark,
   isSameBatch,
   KEYS,
+  keysOf,
   sumOf,
   uncoveredTotal,
-  under,
   viewOf,
   without,
 } from './reading.ts';
@@ -61,14 +62,18 @@ function lawsOfRows(r: Replica): Law[] {
   const { shown, keys } = view;
   const ended = r.log.flatMap(({ ends }) => ends);
   const deletes = r.log.flatMap((batch) => batch.deletes);
-  const written = r.log.flatMap(({ adds }) => adds).filter((entry) => !isMark(entry));
+  const written = r.log.flatMap(({ adds }) => adds).filter((entry) => !isMark(entry) && !isAddition(entry));
   const writes = without(written, ended);
+  const overwritten = r.log.flatMap(({ kind, ends }) => (kind === 'dismiss' ? [] : ends));
+  // A move saves a row only while its `id` is stored. Once that is purged, the old parent's delete takes its children again.
+  const remaining = without(written, overwritten).filter((entry) => entry.field !== 'id' || r.store.includes(entry));
   // A delete that is not undone takes its entries, except those of rows that were moved out meanwhile.
   const takenBy = (part: 'showed' | 'knew'): Entry[] =>
-    deletes.flatMap((mark) => (ended.includes(mark) ? [] : under(without(mark[part], ended), mark.key)));
+    deletes.flatMap((mark) =>
+      ended.includes(mark) ? [] : keysOf(remaining, mark).flatMap((key) => at(mark[part], key)),
+    );
   const [taken, untaken] = [takenBy('showed'), without(writes, takenBy('knew'))];
   const spared = untaken.filter((entry) => entry.generation === undefined || flagOf(untaken, entry));
-  const overwritten = r.log.flatMap(({ kind, ends }) => (kind === 'dismiss' ? [] : ends));
   const unshown = without(written, [...shown, ...overwritten]);
   const excused = [...shown, ...unsavedOf(r), ...deletes.flatMap(({ showed }) => showed)];
   const isWhole = (id: Entry): boolean =>

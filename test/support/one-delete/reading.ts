@@ -1,11 +1,12 @@
 /**
- * A model of the delete that is to replace both the erasing delete and the trash. The product does not work this way yet.
- * This file says what a replica shows, writing.ts what it may do, and laws.ts what must hold.
+ * A model of how the product deletes rows (crdts/deletes/mark.ts). This file says what a replica shows, writing.ts what
+ * it may do, and laws.ts what must hold.
  *
- * A store is a set of *entries*. A delete adds one *mark*, with the clock that its author had seen. The mark *covers*
- * an entry if it has seen that, and a reference of each row on the way up to the mark. A row *lives* if it has an
- * uncovered `id` and a living parent, and it shows its uncovered entries. Every other uncovered entry is listed as
- * unsaved by its author.
+ * A store is a set of *entries*. A delete adds one *mark*, which stands for the product's marks on all keys. It lists the
+ * entries of the row and of its shown children, and *covers* them. It is *void* for a child, and for all below that, if
+ * the reference that it saw is gone while an `id` that it saw is stored. A row *lives* if it has an uncovered `id` and a
+ * living parent, and it shows its uncovered entries. Every other uncovered entry is listed as unsaved by its author.
+ * Dismissing it writes an *addition*, which covers it together with a mark.
  *
  *     projects/1 ◀── tasks/1 ◀── comments/1        Ann deletes projects/1. Bob, apart, renames tasks/1.
  *                                                  All three rows are hidden, and Bob's replica lists the name.
@@ -47,10 +48,19 @@ export interface Entry extends Dot {
   readonly meantFor?: readonly Entry[];
 }
 
+/** A child that a mark covers, with the references that it showed. */
+export interface Link {
+  readonly key: string;
+  readonly parent: string;
+  readonly references: readonly Entry[];
+}
+
 export interface Mark extends Entry {
-  readonly clock: Clock;
-  /** What the mark spares although its clock has it: hidden writes of others, and rows that are shown elsewhere. */
-  readonly gaps: readonly Entry[];
+  /** Names the delete. The final mark and the copy of a revert keep it. */
+  readonly name: string;
+  readonly seen: readonly Entry[];
+  /** Each follows that of its parent. */
+  readonly links: readonly Link[];
   /** By chain. */
   readonly totals: ReadonlyMap<string, number>;
   /** An explicit purge has ended its undo. */
@@ -60,11 +70,18 @@ export interface Mark extends Entry {
   readonly knew: readonly Entry[];
 }
 
+export interface Addition extends Entry {
+  /** The name of its mark, without which it covers nothing. */
+  readonly to: string;
+  readonly dismissed: readonly Entry[];
+}
+
 export type Store = readonly Entry[];
 
 export const has = (clock: Clock, { by, n }: Dot): boolean => clock[by]! >= n;
 export const isSameBatch = (a: Dot, b: Dot): boolean => a.by === b.by && a.n === b.n;
-export const isMark = (entry: Entry): entry is Mark => 'clock' in entry;
+export const isMark = (entry: Entry): entry is Mark => 'seen' in entry;
+export const isAddition = (entry: Entry): entry is Addition => 'dismissed' in entry;
 /** A take or a gift is no work that a user could enter again. */
 export const isBookkeeping = ({ field }: Entry): boolean => field === 'taken' || field === 'given';
 export const without = <T>(all: readonly T[], others: readonly T[]): T[] =>
@@ -77,30 +94,32 @@ export const at = <E extends Entry>(entries: readonly E[], key: string, field?: 
     .filter((entry) => entry.key === key && (field === undefined || entry.field === field))
     .sort((a, b) => b.time - a.time || b.by - a.by);
 
-/** Returns `top`, and each row from which a chain of references among `entries` leads there. */
-function keysUnder(entries: Store, top: string): string[] {
-  const keys = [top];
-  for (const key of keys)
-    for (const entry of entries) if (entry.field === 'parent' && entry.value === key) keys.push(entry.key);
+/** Returns the rows for which the mark is not void. */
+export function keysOf(store: Store, mark: Mark): string[] {
+  const isVoid = ({ key, references }: Link): boolean =>
+    !references.some((each) => store.includes(each)) && at(mark.seen, key, 'id').some((id) => store.includes(id));
+  const keys = [mark.key];
+  for (const link of mark.links) if (keys.includes(link.parent) && !isVoid(link)) keys.push(link.key);
   return keys;
 }
 
-export function under(entries: Store, top: string): Entry[] {
-  const keys = keysUnder(entries, top);
-  return entries.filter(({ key }) => keys.includes(key));
+export const additionsTo = (store: Store, { name }: Mark): Addition[] =>
+  store.filter(isAddition).filter(({ to }) => to === name);
+
+const dismissedWith = (store: Store, mark: Mark): Entry[] =>
+  additionsTo(store, mark).flatMap(({ dismissed }) => dismissed);
+
+export function coveredBy(store: Store, mark: Mark): Entry[] {
+  const [keys, listed] = [keysOf(store, mark), [...mark.seen, ...dismissedWith(store, mark)]];
+  return store.filter((entry) => keys.includes(entry.key) && listed.includes(entry));
 }
-
-type Seen = Pick<Mark, 'key' | 'clock' | 'gaps'>;
-
-export const hasSeen = ({ clock, gaps }: Seen, entry: Entry): boolean => has(clock, entry) && !gaps.includes(entry);
-const seenIn = (store: Store, mark: Seen): Entry[] => store.filter((entry) => !isMark(entry) && hasSeen(mark, entry));
-
-export const coveredBy = (store: Store, mark: Seen): Entry[] => under(seenIn(store, mark), mark.key);
 
 /** Returns how much of a chain the mark covers. `head` is the chain's last entry, which is all that the product stores. */
 export function coveredTotal(store: Store, mark: Mark, head: Entry): number {
-  if (!keysUnder(seenIn(store, mark), mark.key).includes(head.key)) return 0;
-  return hasSeen(mark, head) ? head.total! : (mark.totals.get(head.chain!) ?? 0);
+  if (!keysOf(store, mark).includes(head.key)) return 0;
+  if (mark.seen.includes(head)) return head.total!;
+  const dismissed = dismissedWith(store, mark).filter(({ chain }) => chain === head.chain);
+  return Math.max(mark.totals.get(head.chain!) ?? 0, ...dismissed.map(({ total }) => total!));
 }
 
 /** `reset` is the greatest total that a reset tombstone lists for the chain. */
@@ -123,7 +142,7 @@ class View {
   constructor(store: Store) {
     this.marks = store.filter(isMark);
     this.covered = this.marks.flatMap((mark) => coveredBy(store, mark));
-    this.uncovered = store.filter((entry) => !isMark(entry) && !this.covered.includes(entry));
+    this.uncovered = store.filter((entry) => !isMark(entry) && !isAddition(entry) && !this.covered.includes(entry));
     this.current = this.uncovered.filter((entry) => entry.generation === undefined || flagOf(this.uncovered, entry));
     this.keys = KEYS.filter((key) => this.lives(key));
     this.shown = this.current.filter(({ key }) => this.keys.includes(key));

@@ -3,6 +3,8 @@
  * in causal order. Replica 0 is the member, which may revert a batch as it arrives.
  */
 import {
+  type Addition,
+  additionsTo,
   at,
   type Clock,
   coveredBy,
@@ -11,14 +13,16 @@ import {
   type Entry,
   flagOf,
   has,
+  isAddition,
   isBookkeeping,
   isMark,
   isSameBatch,
   KEYS,
+  keysOf,
+  type Link,
   type Mark,
   shareOf,
   type Store,
-  under,
   viewOf,
   without,
 } from './reading.ts';
@@ -27,8 +31,7 @@ import {
 export type Switch =
   | 'erasesKeys'
   | 'deleteErases'
-  | 'markSeesAll'
-  | 'markHasNoGaps'
+  | 'markSeesHidden'
   | 'markSkipsCovered'
   | 'markHasNoTotals'
   | 'childrenHaveNoTotals'
@@ -43,8 +46,6 @@ export type Switch =
   | 'restoresLate'
   | 'purgeDoesNotWait'
   | 'purgesAll'
-  | 'purgesAlone'
-  | 'purgesReferences'
   | 'purgeForgetsTotals'
   | 'checksOnlyWrittenRow'
   | 'checksNoMoves';
@@ -176,17 +177,21 @@ function remove(r: Replica, key: string, only?: Store): void {
   const view = viewOf(r.store);
   const is = (name: Switch): boolean => r.switches.has(name);
   const showed = only ?? view.current.filter((entry) => view.lives(entry.key, key));
-  const reached = coveredBy(r.store, { key, clock: r.clock, gaps: [] });
-  const isKnown = (entry: Entry): boolean =>
-    showed.includes(entry) || (view.covered.includes(entry) && !is('markSkipsCovered'));
-  const knew = only ?? reached.filter(isKnown);
+  const keys = KEYS.filter((each) => each === key || (!only && view.lives(each, key)));
+  const links = keys
+    .filter((each) => each !== key)
+    .map((each): Link => ({ key: each, parent: view.parentOf(each)!, references: at(view.uncovered, each, 'parent') }));
+  const covered = only || is('markSkipsCovered') ? [] : view.covered.filter((entry) => keys.includes(entry.key));
+  const knew = r.store.filter((entry) => showed.includes(entry) || covered.includes(entry));
+  const seen = is('markSeesHidden') ? [...knew, ...without(view.uncovered, view.shown)] : knew;
   const counted = is('markHasNoTotals') ? [] : is('childrenHaveNoTotals') ? at(knew, key).reverse() : knew;
   const mark = {
     key,
     field: '~trashed',
     value: '',
-    clock: is('markSeesAll') ? r.clock.map(() => Number.POSITIVE_INFINITY) : r.clock,
-    gaps: is('markSeesAll') || (is('markHasNoGaps') && !only) ? [] : without(reached, knew),
+    name: `${r.me}.${r.clock[r.me]! + 1}`,
+    seen,
+    links,
     totals: new Map(totalsIn(counted)),
     showed,
     knew,
@@ -195,36 +200,30 @@ function remove(r: Replica, key: string, only?: Store): void {
   else emit(r, 'delete', [mark]);
 }
 
-/** An explicit purge erases the row's covered values, and makes its marks final. The references stay with those. */
+/** An explicit purge erases the row's covered values, and makes its marks final. Its children wait for `expire`. */
 function purge(r: Replica, key: string): void {
   const marks = at(viewOf(r.store).marks, key);
-  const erased = marks
-    .flatMap((mark) => at(coveredBy(r.store, mark), key))
-    .filter(({ field }) => field !== 'parent' || r.switches.has('purgesReferences'));
+  const erased = marks.flatMap((mark) => at(coveredBy(r.store, mark), key));
   const finals = marks.map((mark) => ({ ...mark, isFinal: true }));
   emit(r, 'purge', finals, [...marks, ...erased], { ends: [], resets: resetsFor(r, marks, key) });
 }
 
-/** A mark is due once every replica has closed it. It waits for the marks that share an entry and have not seen it. */
+/** A mark is due once every replica has closed it. */
 function dueMarks({ store, closed, me, switches }: Replica): Mark[] {
-  const { marks } = viewOf(store);
   const clocks = switches.has('purgeDoesNotWait') ? [closed[me]!] : closed;
-  const needs = (other: Mark, mark: Mark): boolean =>
-    !has(other.clock, mark) && coveredBy(store, other).some((entry) => coveredBy(store, mark).includes(entry));
-  let due = marks.filter((mark) => clocks.every((clock) => has(clock, mark)));
-  for (let round = switches.has('purgesAlone') ? 0 : due.length; round > 0; round--) {
-    const waiting = without(marks, due);
-    due = due.filter((mark) => !waiting.some((other) => needs(other, mark)));
-  }
-  return due;
+  return viewOf(store).marks.filter((mark) => clocks.every((clock) => has(clock, mark)));
 }
+
+/** An addition that a concurrent restore or purge has left behind. */
+const strayAdditions = ({ store }: Replica): Entry[] =>
+  store.filter((entry) => isAddition(entry) && !viewOf(store).marks.some(({ name }) => name === entry.to));
 
 function expire(r: Replica): void {
   const due = dueMarks(r);
   const erased = due.flatMap((mark) =>
-    r.switches.has('purgesAll') ? under(r.store, mark.key) : coveredBy(r.store, mark),
+    r.switches.has('purgesAll') ? keysOf(r.store, mark).flatMap((key) => at(r.store, key)) : coveredBy(r.store, mark),
   );
-  emit(r, 'expire', [], [...due, ...erased], { ends: [], resets: resetsFor(r, due) });
+  emit(r, 'expire', [], [...due, ...erased, ...strayAdditions(r)], { ends: [], resets: resetsFor(r, due) });
 }
 
 function hiddenOwn({ store, me, switches }: Replica): Entry[] {
@@ -287,7 +286,7 @@ export function actionsOf(r: Replica): Action[] {
     ...without(KEYS, keys).flatMap((key) => actionsInTrash(r, key)),
     ...hiddenOwn(r).flatMap((entry) => dismissalsOf(r, entry)),
   ];
-  return dueMarks(r).length > 0 ? [...actions, ['expire', '', expire]] : actions;
+  return dueMarks(r).length + strayAdditions(r).length > 0 ? [...actions, ['expire', '', expire]] : actions;
 }
 
 const isGone = (r: Replica, key: string): boolean => at(r.store, key, 'id').length === 0;
@@ -363,18 +362,44 @@ function actionsInTrash(r: Replica, key: string): Action[] {
   const restores = [last, ...undone]
     .filter((some) => some.every(isOpen) && viewOf(without(r.store, some)).keys.includes(key))
     .flatMap((some) =>
-      unlessDuplicate(r, ['restore', key, (r) => emit(r, 'restore', [{ key, field: '~trashed', value: '' }], some)]),
+      unlessDuplicate(r, [
+        'restore',
+        key,
+        (r) =>
+          emit(
+            r,
+            'restore',
+            [{ key, field: '~trashed', value: '' }],
+            [...some, ...some.flatMap((mark) => additionsTo(r.store, mark))],
+          ),
+      ]),
     );
   return [...restores, ['purge', key, (r) => purge(r, key)]];
 }
 
-/** While a row or a generation can return, dismissing changes nothing that is stored. A chain goes as a whole. */
+/** While a row or a generation can return, dismissed work joins the delete that hides it. A chain goes as a whole. */
 function dismissalsOf(r: Replica, entry: Entry): Action[] {
   const { key, chain, generation } = entry;
   const view = viewOf(r.store);
   const isLost = isGone(r, key) || (generation !== undefined && flagOf(r.store, entry) === undefined);
   const erased = chain === undefined ? [entry] : r.store.filter((each) => each.chain === chain);
   if (isLost || r.switches.has('dismissesEarly')) return [['dismiss', key, (r) => emit(r, 'dismiss', [], erased)]];
+  const anchor =
+    generation === undefined || flagOf(view.uncovered, entry) ? at(r.store, key, 'id')[0]! : flagOf(r.store, entry)!;
+  const mark =
+    view.lives(key, key) && anchor.field === 'id'
+      ? undefined
+      : view.marks.findLast((each) => coveredBy(r.store, each).includes(anchor));
+  if (mark !== undefined) {
+    const addition: Omit<Addition, keyof Dot | 'time'> = {
+      key,
+      field: '~dismissed',
+      value: '',
+      to: mark.name,
+      dismissed: erased,
+    };
+    return [['dismiss', key, (r) => emit(r, 'dismiss', [addition], [], { ends: without(erased, view.covered) })]];
+  }
   if (entry !== view.referenceOf(key) || !isGone(r, entry.value as string) || !view.lives(key, key)) return [];
   return [['dismiss', key, (r) => remove(r, key)], ...movesOf(r, 'rescue', key)];
 }
