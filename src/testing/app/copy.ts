@@ -18,6 +18,7 @@ import { sourceOf } from '../../app/live/source.ts';
 import type { Receipt } from '../../runtime/node/write.ts';
 import type { Space } from '../../api/store/space/space-api.ts';
 import type { Store } from '../../api/store/store.ts';
+import { checkDelete } from './deleted-rows.ts';
 import { Disk } from './disk.ts';
 import { Forwarded } from './forwarded.ts';
 import { violation } from './laws.ts';
@@ -45,7 +46,6 @@ export interface CopyParts {
   readonly disk: () => { read(): Engine } | undefined;
   /** The tab that the user is in, or the process of a leaf in Node. */
   readonly tab: () => Process;
-  readonly isOffline: () => boolean;
   /** Adds `text` to the story that a failure shows, and counts the name `counted` (world.ts). */
   readonly note: (text: string | null, counted?: string) => void;
 }
@@ -94,7 +94,7 @@ export class Copy {
   constructor(parts: CopyParts) {
     this.#parts = parts;
     this.space = parts.space;
-    this.work = new Work(parts.who, parts.space.results, parts.isOffline);
+    this.work = new Work(parts.who, parts.space.results);
     this.forwarded = new Forwarded(parts.space.ledger, (batch, leader) => this.#applied(batch, leader));
   }
 
@@ -140,6 +140,7 @@ export class Copy {
         return disk.isDurable(commit) || (disk.isDurable(commit - 1) && isWithin(batch, disk.read().clock));
       };
       note(`${batch.name}: ${describe(batch)}`, 'batches written');
+      checkDelete(batch, space.ledger, sourceOf(data).store, version);
       noteMoves(batch, this.batches, version, StoredRows.of(sourceOf(data).store));
       this.#commits.set(batch, {
         writtenMs: tab.scheduler.nowMs,

@@ -29,7 +29,7 @@ import { MarkCheck } from './marks.ts';
 import type { Line } from './network.ts';
 import type { App, AppDevice, Version } from './options.ts';
 import { RelationCheck } from './relations.ts';
-import { checkSaving } from './rows.ts';
+import { checkFree, checkSaving } from './rows.ts';
 import { Process } from './scheduler.ts';
 import { SHORTAGES } from './stocks.ts';
 import type { TestedSpace } from './tested-space.ts';
@@ -105,9 +105,8 @@ export class Device {
 
   constructor(parts: DeviceParts) {
     const { user, who, drive, spaces, note } = parts;
-    const isOffline = (): boolean => (this.line as Line | undefined)?.ends.size === 0;
     const [home, ...named] = spaces.map(
-      (space) => new Copy({ space, who, note, isOffline, disk: () => this.#diskOf(space), tab: () => this.process }),
+      (space) => new Copy({ space, who, note, disk: () => this.#diskOf(space), tab: () => this.process }),
     );
     this.#parts = parts;
     this.user = user;
@@ -490,11 +489,12 @@ export class Device {
 
   // ---------------------------------------------------------------- checks
 
-  /** Checks law 3. */
+  /** Checks law 3, and that deleted rows reserve nothing. */
   checkSaving(): void {
     for (const { opened } of this.copies) {
       const count = opened && this.process.run(() => checkSaving(this.who, opened.data, this.#run.version));
       if (count) this.#parts.note(null, 'saves of shown rows');
+      if (opened !== undefined) this.process.run(() => checkFree(this.who, opened.data, this.#run.version));
     }
   }
 

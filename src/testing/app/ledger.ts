@@ -13,7 +13,8 @@
  *
  * The ledger is also the *reference*: `expected` computes what a record must read as if exactly some of the writes
  * count. It shares no code with the join or with compensating writes, so it does not share their faults. A write replaces the
- * writes that its device had seen. A counter is the sum of the additions that no reset had seen. For example:
+ * writes that its device had seen. A counter is the sum of the additions that no reset had seen. deletes.ts says which writes
+ * a delete hides. For example:
  *
  * 1. Ann sets a title to "a" and then, offline, to "b".
  * 2. A member accepts the first batch and refuses the second.
@@ -23,20 +24,24 @@
  */
 import type { Clock } from '../../../crdts/causality/clock.ts';
 import type { Dot } from '../../../crdts/causality/dot.ts';
+import { storedOf } from '../../../crdts/deletes/cover.ts';
+import type { Mark } from '../../../crdts/deletes/mark.ts';
+import { isMarkPath, MARK_SUFFIX } from '../../../crdts/deletes/mark-path.ts';
 import type { Engine } from '../../../crdts/engine/engine.ts';
-import { parsePath, type Path, SYSTEM } from '../../../crdts/encoding/path.ts';
-import { type Entry, namesOf, TOMBSTONE } from '../../../crdts/records/record.ts';
+import { keyPrefixOf, parsePath, type Path, SYSTEM } from '../../../crdts/encoding/path.ts';
+import { type Entry, except, namesOf, ofKind, TOMBSTONE } from '../../../crdts/records/record.ts';
 import { EDITED, ID, TRASHED } from '../../../crdts/rows/row-layout.ts';
-import { stockRecordAt } from '../../../crdts/stocks/stock-path.ts';
+import { isLedgerPath, stockRecordAt } from '../../../crdts/stocks/stock-path.ts';
 import { counterValue } from '../../../crdts/types/counter.ts';
 import { amountOf, isUndoTombstone, readUndoTombstone, type Spans } from '../../../crdts/types/counter-undo.ts';
 import { byPrecedence } from '../../../crdts/types/register.ts';
-import { restoredTime } from '../../../crdts/causality/timestamp.ts';
 import type { Receipt } from '../../runtime/node/write.ts';
 import { hostOf } from '../../../crdts/handles/host-owner.ts';
 import { sourceOf } from '../../app/live/source.ts';
 import { isPurging, isUnrecorded } from '../../app/live/unrecorded.ts';
 import { sumOfAdditions } from './counter-sum.ts';
+import { type Marking, markingOf, markingsInForce } from './deletes.ts';
+import { deletionsAt, isListed, isMain, isSameDeletion, marksIn, type Read } from './stored-marks.ts';
 import { currentProcess, type Process } from './scheduler.ts';
 import {
   isCounter,
@@ -61,8 +66,12 @@ export interface Write {
   entry: Entry;
   /** For a counter: the additions that an undo restores or takes back. */
   undos: readonly Spans[];
-  /** The earlier writes of the record that the device had seen. */
+  /** The earlier writes of the record that it replaces: those that the device had seen, and that no delete hid there. */
   readonly seen: ReadonlySet<Write>;
+  /** For the register of a key's marks: the ones that it adds, and that it removes. */
+  readonly isMark: boolean;
+  marks: readonly Marking[];
+  unmarks: readonly Marking[];
   /** What the record read as on the device, before and after the batch. Both are texts of `shown` (values.ts). */
   readonly before: string;
   readonly after: string;
@@ -104,7 +113,7 @@ export class Batch {
    * such as the removal of a deleted row's leftovers.
    */
   readonly isRecorded: boolean;
-  /** The app has called `purge` or `purgeMany`. */
+  /** The app has called `purge` or `purgeMany`, or a member's purger has written it. */
   isPurge = false;
   /** The store or loaded space through which the app has written it. Loading a space again gives another. */
   source: object | undefined;
@@ -132,7 +141,7 @@ export class Batch {
   isAgainstRules = false;
   /** If it deletes rows: the moves that it may depend on. */
   readonly moves: Move[] = [];
-  /** For a delete: its device's last moves of the children that it erases. */
+  /** For a delete: its device's last moves of the children that go with the row. */
   readonly movesOfErased: Write[] = [];
   /** The clock of the first member that refused it, including the compensating writes. */
   compensation: Clock | undefined;
@@ -163,21 +172,16 @@ export class Batch {
 
 /** Whether the write is to the flag that each edit of a row sets. */
 export const isEditedFlag = ({ fields }: Write): boolean => fields.length === 1 && fields[0] === EDITED;
-/** Whether the write inserts or erases a row. For an erase, `after` is `NOTHING`. */
+/** Whether the write inserts or erases a row. */
 export const isRowId = ({ fields }: Write): boolean => fields.length === 1 && fields[0] === ID;
-const isTrashField = ({ fields }: Write): boolean => fields.length === 1 && fields[0] === TRASHED;
-/** Whether the write puts a row in the trash. A restore writes false to the same field. */
-export const isTrashing = (write: Write): boolean => isTrashField(write) && ![NOTHING, 'false'].includes(write.after);
+/** Whether the write is to the field with which a restore shows that it has failed. */
+export const isRestoredFlag = ({ fields }: Write): boolean => fields.length === 1 && fields[0] === TRASHED;
 
-const rowsErasedBy = ({ intended }: Batch): string[] =>
-  intended.filter((write) => isRowId(write) && write.after === NOTHING).map(({ key }) => key);
+const hidesRow = ({ hides }: Marking): boolean => [...hides].some(isRowId);
 
-/**
- * Whether `refused` is a refused delete of a row that `batch` erases too. The member's compensating write can then show the row
- * again on the device of `batch`, which leads to the known faults F13 and F56.
- */
-export const wasRefusedDelete = (refused: Batch, batch: Batch): boolean =>
-  refused.isRefused && rowsErasedBy(refused).some((key) => rowsErasedBy(batch).includes(key));
+/** Returns the keys of the rows that the batch deletes, with their children. */
+export const deletedBy = ({ intended }: Batch): string[] =>
+  intended.filter(({ marks }) => marks.some((each) => each.kind === 'open' && hidesRow(each))).map(({ key }) => key);
 
 export const engineOf = (store: WritingOwner): Engine => hostOf(store).context?.observed?.engine as Engine;
 
@@ -200,6 +204,10 @@ export class Ledger {
 
   get batches(): readonly Batch[] {
     return this.#batches;
+  }
+
+  get markings(): Marking[] {
+    return [...this.byPath].flatMap(([path, writes]) => (isMarkPath(path) ? writes.flatMap(({ marks }) => marks) : []));
   }
 
   /** The keys that may have changed without a batch. */
@@ -233,9 +241,12 @@ export class Ledger {
       batch.source = source;
       batch.isPurge = isPurging(source);
       batch.isApplied = hostOf(source.store).unapplied === undefined;
-      for (const [path, before] of touched)
-        if (path[0] !== SYSTEM)
-          this.#addWrite(batch, engineOf(source.store), path, before, hostOf(source.store).entries(path), write.dots);
+      const before = new Map(Array.from(touched, ([path, entries]) => [path, storedOf(entries)]));
+      const read: Read = (path) => storedOf(hostOf(source.store).entries(path));
+      this.#addWrites(batch, engineOf(source.store), before, read, write.dots, (path) => [
+        touched.get(path) ?? [],
+        hostOf(source.store).entries(path),
+      ]);
       if (this.#addBatch(batch)) written(batch, write);
     });
   }
@@ -244,18 +255,20 @@ export class Ledger {
    * Calls `write`, with which a member changes `paths` by itself, and records that. Returns undefined if nothing has
    * changed.
    */
-  record(engine: Engine, author: string, paths: readonly Path[], write: () => void): Batch | undefined {
-    const before = new Map(paths.map((path) => [path, [...engine.read(path).entries]]));
+  record(
+    engine: Engine,
+    author: string,
+    paths: readonly Path[],
+    write: () => void,
+    isPurge = false,
+  ): Batch | undefined {
+    const read: Read = (path) => engine.read(path).entries;
+    const before = new Map(paths.map((path) => [path, [...read(path)]]));
     write();
     const batch = new Batch(this.#batchCount + 1, author, engine.clock.clone(), false);
-    for (const [path, entries] of before) {
-      const after = engine.read(path).entries;
-      this.#addWrite(batch, engine, path, entries, after, addedTo(entries, after));
-      // A member's discard removes only the values that it names. A value that it has left was not replaced, so it must
-      // not count as seen.
-      const seen = batch.writes.find((each) => each.path === path)?.seen as Set<Write> | undefined;
-      for (const kept of isCounter(path) ? [] : after.flatMap((entry) => this.writeOf(entry) ?? [])) seen?.delete(kept);
-    }
+    batch.isPurge = isPurge;
+    const dots = [...before].flatMap(([path, entries]) => addedTo(entries, read(path)));
+    this.#addWrites(batch, engine, before, read, dots, (path) => [before.get(path) ?? [], read(path)]);
     return this.#addBatch(batch) ? batch : undefined;
   }
 
@@ -267,50 +280,109 @@ export class Ledger {
     return true;
   }
 
-  /** Adds a write to the batch, if it has added an entry at `path`. `dots` are the events of the whole batch. */
-  #addWrite(
+  /**
+   * Adds a write for each record to which the batch has added an entry. `before` and `read` have the covered entries too, and
+   * `shownAt` returns what was shown before and after. `dots` are the events of the whole batch.
+   */
+  #addWrites(
     batch: Batch,
     engine: Engine,
-    path: Path,
-    before: readonly Entry[],
-    after: readonly Entry[],
+    before: ReadonlyMap<Path, readonly Entry[]>,
+    read: Read,
     dots: readonly Dot[],
+    shownAt: (path: Path) => readonly [readonly Entry[], readonly Entry[]],
   ): void {
     const isMade = ({ actor, n }: Dot): boolean => dots.some((dot) => dot.actor === actor && dot.n === n);
-    // For a large counter, `after` has only a made-up summary. The engine has the real entries.
-    const stored = batch.isApplied && isCounter(path) ? engine.read(path).entries.filter(isMade) : undefined;
-    const added = addedTo(before, stored ?? after);
-    const entry = added.at(-1);
-    // Entries that go without an event mean a delete in slices. That, or an expiry, changes the record later.
-    if (entry === undefined ? after.length < before.length : entry.kind === 'live' && entry.expires !== 0)
-      this.#untracked.add(path);
-    if (entry === undefined) return;
+    const changes = [...before].flatMap(([path, old]) => {
+      if (path[0] === SYSTEM) return [];
+      // For a large counter, a host has only a made-up summary. The engine has the real entries.
+      const stored = batch.isApplied && isCounter(path) ? engine.read(path).entries.filter(isMade) : read(path);
+      const added = addedTo(old, stored);
+      const entry = added.at(-1);
+      // Entries that go without an event mean a delete in slices. That, or an expiry, changes the record later.
+      if (entry === undefined ? read(path).length < old.length : entry.kind === 'live' && entry.expires !== 0)
+        this.#untracked.add(path);
+      return entry === undefined ? [] : { path, old, added, entry };
+    });
+    // A mark hides the writes that precede it in its batch, and those that follow it spare what it hides.
+    for (const { path, old, added, entry } of changes.sort((a, b) => a.entry.n - b.entry.n)) {
+      const isReset = isCounter(path) && added.some((each) => each.kind === TOMBSTONE && !isUndoTombstone(each));
+      const { key, fields } = parsePath(path);
+      const [shownBefore, shownAfter] = shownAt(path);
+      const known = this.#knownAt(batch, engine, path);
+      const isMark = isMarkPath(path);
+      // A later delete of the batch may hide the write already.
+      const after = except(ofKind([entry], 'live'), shownAfter).length > 0 && !isCounter(path) ? [entry] : shownAfter;
+      const sum = counterValueOr0(path, read(path)) - counterValueOr0(path, old);
+      const write: Write = {
+        batch,
+        path,
+        key,
+        fields,
+        entry,
+        undos: [],
+        seen: new Set(isMark ? known : this.#replacedAmong(known, batch, engine, old, read)),
+        isMark,
+        marks: [],
+        unmarks: [],
+        before: isMark ? textOfMarks(old) : shown(path, shownBefore),
+        after: isMark ? textOfMarks(read(path)) : shown(path, after),
+        isReset,
+        amount: isReset ? (batch.isPurge ? 0n : counterValue(ofKind(added, 'live'))) : sum,
+        isValidated: false,
+        isStored: false,
+        isRefused: false,
+      };
+      if (isMark) this.#noteMarks(write, engine, old, read);
+      batch.writes.push(write);
+      this.byPath.set(path, [...(this.byPath.get(path) ?? []), write]);
+      if (batch.isApplied) this.#assignDots(write, added);
+    }
+  }
+
+  /** Returns the writes of a record that the batch's tab has seen. A follower tab also sees its own, which may have no dots yet. */
+  #knownAt(batch: Batch, engine: Engine, path: Path): Write[] {
     const coverage = engine.coverage(engine.read(path), path);
-    const earlier = this.byPath.get(path) ?? [];
-    const isReset = isCounter(path) && added.some((each) => each.kind === TOMBSTONE && !isUndoTombstone(each));
-    const { key, fields } = parsePath(path);
-    // A follower tab also sees its own earlier batches, which may have no dots yet.
-    const isSeen = ({ batch: other, entry: { actor, n } }: Write): boolean =>
-      (other.isApplied && coverage.has(actor, n)) || (!batch.isApplied && other.tab === batch.tab);
-    const write: Write = {
-      batch,
-      path,
-      key,
-      fields,
-      entry,
-      undos: [],
-      seen: new Set(earlier.filter(isSeen)),
-      before: shown(path, before),
-      after: shown(path, after),
-      isReset,
-      amount: isCounter(path) ? counterValue(after) - (isReset ? 0n : counterValue(before)) : 0n,
-      isValidated: false,
-      isStored: false,
-      isRefused: false,
-    };
-    batch.writes.push(write);
-    this.byPath.set(path, [...earlier, write]);
-    if (batch.isApplied) this.#assignDots(write, added);
+    return (this.byPath.get(path) ?? []).filter(
+      ({ batch: other, entry: { actor, n } }) =>
+        (other.isApplied && coverage.has(actor, n)) || (!batch.isApplied && other.tab === batch.tab),
+    );
+  }
+
+  /** A purge replaces only what its delete hides, and any other write only what no delete hides. */
+  #replacedAmong(known: readonly Write[], batch: Batch, engine: Engine, old: readonly Entry[], read: Read): Write[] {
+    if (known[0] === undefined || isLedgerPath(known[0].path)) return [...known];
+    const { path } = known[0];
+    const key = keyPrefixOf(path);
+    const [live, removed] = [ofKind(read(path), 'live'), ofKind(except(old, read(path)), 'live')];
+    const isErased = (parts: readonly Mark[]): boolean =>
+      !live.some((each) => isListed(parts, each)) && (isCounter(path) || removed.some((each) => isListed(parts, each)));
+    // The write itself may have made a deletion void.
+    const deletions = deletionsAt((each) => (each === path ? old : read(each)), key).filter(
+      (parts) => !batch.isPurge || isErased(parts),
+    );
+    const markings = (deletions.length === 0 ? [] : this.#knownAt(batch, engine, key + MARK_SUFFIX))
+      .flatMap(({ marks }) => marks)
+      .filter((each) => deletions.some(([mark]) => isSameDeletion(mark, each)));
+    // The library removes only the values that it names.
+    const kept = batch.isRecorded || isCounter(path) ? [] : live.map((entry) => this.writeOf(entry));
+    return known.filter(
+      (write) => markings.some(({ hides }) => hides.has(write)) === batch.isPurge && !kept.includes(write),
+    );
+  }
+
+  #noteMarks(write: Write, engine: Engine, old: readonly Entry[], read: Read): void {
+    const { batch, path, seen } = write;
+    const removed = marksIn(except(old, read(path)));
+    write.unmarks = [...seen]
+      .flatMap(({ marks }) => marks)
+      .filter((each) => removed.some((mark) => isSameDeletion(mark, each) && mark.kind === each.kind));
+    const paths = [...this.byPath.keys()].filter((each) => each !== path && each.startsWith(keyPrefixOf(path)));
+    const known = new Map(paths.map((each) => [each, this.#knownAt(batch, engine, each)]));
+    const writeOf = (entry: Entry): Write | undefined =>
+      this.writeOf(entry) ?? [...known.values()].flat().findLast((each) => except([entry], [each.entry]).length === 0);
+    const state = { read, known, writeOf };
+    write.marks = marksIn(except(read(path), old)).map((mark) => markingOf(write, mark, state, write.unmarks));
   }
 
   /** Notes the entries that the write has made in the store, so that `writeOf` finds it by their dots. */
@@ -362,16 +434,28 @@ export class Ledger {
    * values tie in time. The actor breaks such a tie, but a value that a member has written again has another actor.
    */
   expected(path: Path, counts: (write: Write) => boolean): string[] {
+    if (isMarkPath(path)) return [NOTHING];
     const writes = (this.byPath.get(path) ?? []).filter(counts);
-    const replacing = isCounter(path) ? writes.filter(({ isReset }) => isReset) : writes;
-    const left = writes.filter(
-      (write) => !replacing.some((other) => other.seen.has(write) || alsoRemovesRestored(other, write)),
-    );
+    const markings = isLedgerPath(path) ? [] : this.markingsAt(path, counts);
+    const left = this.#leftAt(path, counts).filter((write) => !markings.some(({ hides }) => hides.has(write)));
     if (isCounter(path)) return [textOfSum(sumOfAdditions(writes, left))];
     const entries = left.map(({ entry }) => entry).filter(({ kind }) => kind === 'live');
     if (parsePath(path).type !== 'register' || entries.length === 0) return [shown(path, entries)];
     const latest = entries.toSorted(byPrecedence)[0]?.time;
     return entries.filter(({ time }) => time === latest).map((entry) => shown(path, [entry]));
+  }
+
+  /** Returns the writes of a record that count, and that none of those replaces. Deletes may hide them. */
+  #leftAt(path: Path, counts: (write: Write) => boolean): Write[] {
+    const writes = (this.byPath.get(path) ?? []).filter(counts);
+    const replacing = isCounter(path) ? writes.filter(({ isReset }) => isReset) : writes;
+    return writes.filter((write) => !replacing.some((other) => other.seen.has(write)));
+  }
+
+  /** Returns the markings that are in force at the key of this path. */
+  markingsAt(path: Path, counts: (write: Write) => boolean): Marking[] {
+    const writes = this.byPath.get(keyPrefixOf(path) + MARK_SUFFIX);
+    return writes === undefined ? [] : markingsInForce(writes.filter(counts), (each) => this.#leftAt(each, counts));
   }
 
   /** Describes the first record of `data` that differs from the reference. Returns undefined if none does. */
@@ -386,22 +470,25 @@ export class Ledger {
   }
 }
 
-/**
- * Whether the first write removes `restored` although it has not seen it. Members do that (late-removals.ts):
- *
- * 1. A task has the tag "x". Ann deletes the task and undoes that, which restores "x" under a new dot.
- * 2. Bob has seen neither. He edits the task to remove "x", which removes only the old dot.
- * 3. A member validates Bob's edit after Ann's undo, and removes the restored "x" too.
- */
-function alsoRemovesRestored({ batch, entry, key, path, seen, isValidated }: Write, restored: Write): boolean {
-  if (entry.kind !== TOMBSTONE || isCounter(path) || batch.author === restored.batch.author) return false;
-  // The batch that is being validated has no number yet, and comes after all that have one.
-  const resultNumber = batch.resultNumber ?? (isValidated ? Infinity : 0);
-  return (
-    (restored.batch.resultNumber ?? Infinity) < resultNumber &&
-    batch.writes.some((write) => write.key === key && isEditedFlag(write) && write.after !== NOTHING) &&
-    [...seen].some((original) => restoredTime(original.entry.time) === restored.entry.time)
-  );
+const counterValueOr0 = (path: Path, entries: readonly Entry[]): bigint =>
+  isCounter(path) ? counterValue(entries) : 0n;
+
+/** What the register of a key's marks reads as, for a `Write`. A redo writes another mark with the same text. */
+export function textOfMarks(entries: readonly Entry[]): string {
+  const kinds = marksIn(entries).filter(isMain);
+  return kinds.length === 0
+    ? NOTHING
+    : `the marks ${kinds
+        .map(({ kind }) => kind)
+        .sort()
+        .join(', ')}`;
+}
+
+function describeMarks({ key, marks, unmarks }: Write): string {
+  const [mark] = marks;
+  if (mark === undefined) return `${unmarks.length === 0 ? 'tidies the marks of' : 'unmarks'} ${key}`;
+  if (mark.kind === 'open') return `${hidesRow(mark) ? 'deletes' : 'marks'} ${key}`;
+  return `${{ final: 'purges', erasing: 'purges by force', addition: 'hides more of', closure: 'closes' }[mark.kind]} ${key}`;
 }
 
 /** The number of writes that `describe` lists. */
@@ -412,10 +499,10 @@ export function describe({ writes }: Batch): string {
   const rows = new Map(writes.filter(isRowId).map((write) => [write.key, write.after === NOTHING]));
   const texts = writes.flatMap((write) => {
     const { path, key, after, amount, isReset } = write;
-    if (isRowId(write)) return `${after === NOTHING ? 'deletes' : 'inserts'} ${key}`;
-    if (isEditedFlag(write) || rows.get(key) === true) return [];
+    if (isRowId(write)) return `${after === NOTHING ? 'erases' : 'inserts'} ${key}`;
+    if (write.isMark) return describeMarks(write);
+    if (isEditedFlag(write) || isRestoredFlag(write) || rows.get(key) === true) return [];
     const name = rows.has(key) ? nameOf(path).slice(key.length + 1) : nameOf(path);
-    if (isTrashField(write)) return `${isTrashing(write) ? 'trashes' : 'unmarks'} ${key}`;
     const stock = stockRecordAt(path);
     if (stock?.line) {
       const change = stockChangeOf(path, Number(amount));

@@ -1,89 +1,138 @@
 /**
- * Law 5 for what members delete by themselves: the purge of a trash, and the rows that they discard from a restore. Both
- * bypass the store's handles, so the ledger is told of them here.
+ * Law 5 for what members write by themselves: the steps of the purger (src/core/replica/trash/purger.ts), and the changes that
+ * rules discard. Both bypass the store's handles, so the ledger is told of them here.
  *
- * A row's *mark* is a time in its field `~trashed`, which puts it in the trash. The *flag* of a purge is the row's
- * field `~purged`, which says that members have yet to remove its children. A *restore* here is the undo of a delete.
  * laws.ts lists the laws, and ledger.ts explains the ledger with its `Batch` and `Write`.
  */
+import type { Mark } from '../../../crdts/deletes/mark.ts';
+import { isMarkPath, MARK_SUFFIX } from '../../../crdts/deletes/mark-path.ts';
+import { keyPrefixOf, nameAt, type Path } from '../../../crdts/encoding/path.ts';
 import type { Engine } from '../../../crdts/engine/engine.ts';
-import { parsePath, type Path } from '../../../crdts/encoding/path.ts';
-import { PURGED_SUFFIX } from '../../../crdts/rows/row-layout.ts';
+import { type Entry, except, ofKind } from '../../../crdts/records/record.ts';
+import type { RoleParts } from '../../core/replica/role.ts';
 import type { Change } from '../../core/replica/rules/validation/rule.ts';
-import { isRestoredWithRow } from './deleted-rows.ts';
+import { DELETES_OF_AN_ID_MAX, GRACE_MS, type Purger } from '../../core/replica/trash/purger.ts';
+import type { Marking } from './deletes.ts';
 import { violation } from './laws.ts';
-import { type Batch, isRowId, isTrashing, type Ledger, type Write } from './ledger.ts';
+import type { Batch } from './ledger.ts';
 import type { Version } from './options.ts';
-import { cascadingOf, pathOfField, rowAt, type RowName, StoredRows } from './stored-rows.ts';
-import { isDocument, nameOf, NOTHING, shown } from './values.ts';
+import { deletionsAt, isListed, isSameDeletion, marksIn, type Read } from './stored-marks.ts';
+import { rowAt } from './stored-rows.ts';
+import type { TestedSpace } from './tested-space.ts';
+import { isDocument, nameOf, shown } from './values.ts';
 
-/**
- * Call before a purge writes `paths`. It may erase a row whose retention is over, or whose parent is being purged. Of any other
- * row, it may only clear the references to a row that is being purged.
- */
-export function checkPurge(
-  member: string,
-  ledger: Ledger,
-  engine: Engine,
-  version: Version,
-  paths: readonly Path[],
-): void {
-  // A purge sets a flag only with the removal of `id`. So this removes one, which changes no row.
-  if (paths.length === 1 && paths[0]!.endsWith(PURGED_SUFFIX)) return;
-  const rows = new StoredRows((path) => engine.read(path).entries);
-  const isDue = (row: RowName): boolean => {
-    const mark = rows.markOf(row);
-    const sinceMs = mark && (ledger.writeOf(mark)?.batch.resultMs ?? 0);
-    return sinceMs !== undefined && Date.now() >= sinceMs + (row.definition.trash?.retentionMs ?? 0);
-  };
-  for (const path of paths) {
-    const row = rowAt(version, parsePath(path).key);
-    if (row === undefined || !rows.hasId(row) || isDue(row)) continue;
-    const cleared = row.definition.references.filter(({ column }) => pathOfField(row, column) === path);
-    const parents = [...cascadingOf(row), ...cleared].flatMap((reference) => rows.parentOf(row, reference) ?? []);
-    if (parents.some((parent) => rows.isBeingPurged(parent))) continue;
-    const why = rows.markOf(row) ? 'its retention is not over' : 'neither it nor a parent is purged or in the trash';
-    throw violation(5, `The purge of ${member} changes ${row.key}, but ${why}.`);
-  }
+export interface PurgeParts {
+  readonly member: string;
+  readonly space: TestedSpace;
+  readonly version: Version;
+  /** The purger would catch an error that is thrown inside its work. */
+  readonly fail: (error: unknown) => void;
 }
 
-/**
- * Call after a member has discarded `changes`, which it does by `discard`. It may drop what an undo has restored, a late mark and
- * the flag of a purge. If that concerns a whole row, somebody else must have deleted it. A mark or a flag may also be dropped
- * because the row's insert was refused. Each record must then read as before.
- */
-export function checkDiscard(ledger: Ledger, engine: Engine, discard: Batch, changes: readonly Change[]): void {
-  for (const { path, before, added } of changes) {
+/** Records and checks each write of a member's purger. It changes none. */
+export function watchPurger(purger: Purger, { core: { engine }, writing }: RoleParts, parts: PurgeParts): void {
+  const { ledger, results, where } = parts.space;
+  let depth = 0;
+  const during =
+    (work: (limit?: number) => void) =>
+    (limit?: number): void => {
+      depth++;
+      try {
+        work(limit);
+      } finally {
+        depth--;
+      }
+    };
+  purger.step = during(purger.step.bind(purger));
+  purger.visitChanged = during(purger.visitChanged.bind(purger));
+  const makeRoom = purger.makeRoom.bind(purger);
+  purger.makeRoom = (prefixes, isEnough) => {
+    parts.space.forcedPrefixes.push(...prefixes);
+    return makeRoom(prefixes, isEnough);
+  };
+  const apply = writing.applyWhole.bind(writing);
+  writing.applyWhole = (edits, before) => {
+    if (depth === 0) return apply(edits, before);
+    const stored = new Map(edits.map(({ path }) => [path, engine.read(path).entries]));
+    const after: Read = (path) => engine.read(path).entries;
+    let dots: ReturnType<typeof apply> = [];
+    const write = (): void => void (dots = apply(edits, before));
+    const batch = ledger.record(engine, `the purge of ${parts.member}${where}`, [...stored.keys()], write, true);
+    if (batch !== undefined) results.writtenOnMember(batch, 'purges by members');
+    for (const path of stored.keys()) {
+      const breach = breachAt(path, (each) => stored.get(each) ?? after(each), after(path), parts);
+      if (breach !== undefined) parts.fail(violation(5, `The purge of ${parts.member}${where} ${breach}.`));
+    }
+    return dots;
+  };
+}
+
+/** Members erase only what a due delete covers, and remove no other mark while it hides something. */
+function breachAt(path: Path, before: Read, after: readonly Entry[], parts: PurgeParts): string | undefined {
+  const key = keyPrefixOf(path);
+  const deletions = deletionsAt(before, key);
+  const due = deletions.filter(([mark]) => isDue(mark, key, parts));
+  if (!isMarkPath(path)) {
+    const isEarly = ofKind(except(before(path), after), 'live').some((entry) => !isListed(due.flat(), entry));
+    return isEarly ? `erases ${nameOf(path)}, which no purged or expired delete covers` : undefined;
+  }
+  const added = marksIn(except(after, before(path)));
+  if (added.some((mark) => mark.kind === 'closure' && Date.now() < retentionEndOf(mark, parts)))
+    return `closes ${nameAt(key, 0)}, but its retention is not over`;
+  const isEnded = (mark: Mark): boolean =>
+    added.some((each) => each.kind === 'erasing' && isSameDeletion(each, mark)) ||
+    !marksIn(after).some((each) => isSameDeletion(each, mark));
+  const ended = deletions
+    .filter((each) => !due.includes(each))
+    .some(([mark]) => isEnded(mark) && hasParent(before, mark));
+  return ended ? `ends a delete of ${nameAt(key, 0)} that is neither purged nor expired` : undefined;
+}
+
+/** Also true for a root. */
+const hasParent = (read: Read, { id, parent }: Mark): boolean =>
+  parent === undefined || deletionsAt(read, parent).some(([each]) => each.id === id);
+
+/** Returns the marks of the delete's root that members have stored. */
+const rootsOf = ({ id }: Mark, { space }: PurgeParts): Marking[] =>
+  space.ledger.markings.filter((each) => each.id === id && each.parent === undefined && each.write.isStored);
+
+const storedMsOf = ({ write }: Marking): number => write.batch.resultMs ?? 0;
+
+function retentionEndOf(mark: Mark, parts: PurgeParts): number {
+  const [root] = rootsOf(mark, parts);
+  if (root === undefined) return 0;
+  // A member that knows the collection prefers its retention to the device's.
+  const own = rowAt(parts.version, root.write.key)?.definition.trash?.retentionMs;
+  return storedMsOf(root) + Math.min(root.retentionMs, own ?? root.retentionMs);
+}
+
+function isDue(mark: Mark, key: Path, parts: PurgeParts): boolean {
+  const { ledger, forcedPrefixes } = parts.space;
+  return rootsOf(mark, parts).some((root) => {
+    const { kind, write } = root;
+    const deleteCount = ledger.markings.filter((each) => each.write.key === write.key).length;
+    if (deleteCount > DELETES_OF_AN_ID_MAX || forcedPrefixes.some((each) => write.path.startsWith(each))) return true;
+    const isOwn = `${nameAt(key, 0)}/`.startsWith(`${write.key}/`) && mark.reference === undefined;
+    if (kind === 'erasing' || (kind === 'final' && isOwn)) return true;
+    return (kind === 'final' || kind === 'closure') && Date.now() >= storedMsOf(root) + GRACE_MS;
+  });
+}
+
+/** Call when nothing is in transit. A restore or a move must not leave a child hidden. Returns the keys that have marks. */
+export function checkMarksLeft(member: string, engine: Engine, { ledger }: TestedSpace): string[] {
+  const read: Read = (path) => engine.read(path).entries;
+  const keys = [...new Set(ledger.markings.map(({ write }) => keyPrefixOf(write.path)))];
+  for (const key of keys)
+    if (deletionsAt(read, key).some(([mark]) => !hasParent(read, mark)))
+      throw violation(5, `On ${member}, ${nameAt(key, 0)} is still deleted with a parent whose delete is undone.`);
+  return keys.filter((key) => marksIn(read(key + MARK_SUFFIX)).length > 0).map((key) => nameAt(key, 0));
+}
+
+/** Call after a member has discarded `changes`, which it does by `discard`. Each record must then read as before. */
+export function checkDiscard(discard: Batch, changes: readonly Change[]): void {
+  for (const { path, before } of changes) {
     const after = discard.writes.find((write) => write.path === path)?.after;
     if (after !== undefined && !isDocument(path) && after !== shown(path, before))
       throw violation(5, `${discard.name} leaves ${nameOf(path)} as ${after}, but it was ${shown(path, before)}.`);
-    for (const write of added.flatMap((entry) => ledger.writeOf(entry) ?? [])) {
-      const { batch, key } = write;
-      const isFlag = isTrashing(write) || (batch.isPurge && path.endsWith(PURGED_SUFFIX));
-      const isRestore = !batch.isRecorded && batch.writes.some(isRestoredWithRow);
-      const deletes = (other: Batch): boolean =>
-        other !== discard &&
-        other !== batch &&
-        (isFlag || other.author !== batch.author) &&
-        other.isStored &&
-        other.writes.some((each) => each.key === key && isRowId(each) && each.after === NOTHING);
-      if (!isFlag && !isRestore)
-        throw violation(5, `${discard.name} discards ${nameOf(path)} of ${batch.name}, which does not undo a delete.`);
-      if (isFlag && followsRefusedInsert(ledger, engine, write)) continue;
-      if ((isFlag || isRowId(write)) && !ledger.batches.some(deletes))
-        throw violation(
-          5,
-          `${discard.name} discards ${nameOf(path)} of ${batch.name}, but nobody else had deleted that row.`,
-        );
-    }
   }
-}
-
-/** Whether the author's earlier insert of the row was refused, and the member has no such row from anybody else. */
-function followsRefusedInsert({ batches }: Ledger, engine: Engine, { batch, key }: Write): boolean {
-  const insert = batches
-    .filter(({ author, number }) => author === batch.author && number < batch.number)
-    .flatMap(({ writes }) => writes)
-    .findLast((write) => write.key === key && isRowId(write) && write.after !== NOTHING);
-  return insert?.isRefused === true && shown(insert.path, engine.read(insert.path).entries) === NOTHING;
 }

@@ -1,7 +1,7 @@
 /**
  * A delete stands or falls with its device's moves out of the deleted row. A *move* changes a cascading reference of a row that
  * exists. Law 9 lets members refuse a delete with such a move, and law 5 demands that they do.
- * A delete may also fall with the last move of a child that it erases, or with any from before that child was brought back.
+ * A delete may also fall with the last move of a child that goes with it, or with any from before that child was brought back.
  *
  * A tab knows which parent a row has left only for the moves that it has made with `update` since it loaded the space. So any
  * other move may take a delete with it, if its collection can cascade from the deleted one.
@@ -12,21 +12,16 @@
 import { decodeValue } from '../../../crdts/types/register.ts';
 import type { Definition } from '../../app/collections/schema/definition.ts';
 import { violation } from './laws.ts';
-import { type Batch, isRowId, isTrashing, type Write, wasRefusedDelete } from './ledger.ts';
+import { type Batch, deletedBy, isRowId, type Write } from './ledger.ts';
 import type { Version } from './options.ts';
 import { cascadingOf, pathOfField, rowAt, rowNamed, type StoredRows } from './stored-rows.ts';
 import { NOTHING } from './values.ts';
 
 /** Sets `batch.moves` and `movesOfErased`. Call when the batch is written, with the `earlier` ones of its device. */
 export function noteMoves(batch: Batch, earlier: readonly Batch[], version: Version, rows: StoredRows): void {
-  const deleted = batch.intended
-    .filter((write) => isTrashing(write) || (isRowId(write) && write.after === NOTHING))
-    .flatMap(({ key }) => rowAt(version, key) ?? []);
+  const deleted = deletedBy(batch).flatMap((key) => rowAt(version, key) ?? []);
   if (deleted.length === 0) return;
   const keys = new Set(deleted.map(({ key }) => key));
-  const erased = new Set(
-    batch.intended.filter((write) => isRowId(write) && write.after === NOTHING).map(({ key }) => key),
-  );
   const below = new Set<Definition>(deleted.map(({ definition }) => definition));
   for (const { referrers } of below)
     for (const { child, onDelete } of referrers) if (onDelete === 'cascade') below.add(child);
@@ -42,8 +37,8 @@ export function noteMoves(batch: Batch, earlier: readonly Batch[], version: Vers
       other.key !== row.key && cascadingOf(row).some(({ parent }) => parent.name === other.definition.name);
     const isBroughtBack = earlier
       .slice(earlier.indexOf(write.batch))
-      .some(({ intended }) => intended.some((later) => later.key === row.key && isRowId(later)));
-    if ((isLast || isBroughtBack) && erased.has(row.key) && deleted.some(mayCascadeTo)) batch.movesOfErased.push(write);
+      .some(({ intended }) => intended.some((later) => later.key === row.key && (isRowId(later) || later.isMark)));
+    if ((isLast || isBroughtBack) && keys.has(row.key) && deleted.some(mayCascadeTo)) batch.movesOfErased.push(write);
     if (!rows.hasId(row)) continue;
     const left = [...write.seen].find(({ after }) => after === write.before && after !== NOTHING);
     const leftId = left && decodeValue(left.entry.body);
@@ -71,8 +66,5 @@ export function checkMoves(batches: readonly Batch[]): void {
         throw violation(
           5,
           `A member refused ${write.batch.name}, which moves ${write.key} out of a row. But it accepted the delete of that row, ${batch.name}.`,
-          batches.some((first) => first.number < write.batch.number && wasRefusedDelete(first, batch))
-            ? 'F13'
-            : undefined,
         );
 }

@@ -3,8 +3,7 @@
  * records, so they hold at every step, whatever has arrived. Law 1 then makes all replicas agree in the end.
  * work.ts checks what is listed as unsaved.
  *
- * laws.ts lists the laws by number. A row is *marked* if it is in the trash itself, and not only hidden with a parent.
- * stored-rows.ts defines when a row is *missing*, *lost* and *hidden*.
+ * laws.ts lists the laws by number. stored-rows.ts defines when a row is *missing*, and when it is *in the trash*.
  */
 import { hasCode } from '../../../crdts/errors/error.ts';
 import { keyPrefix, keysPrefix, nameAt, typed } from '../../../crdts/encoding/path.ts';
@@ -24,7 +23,7 @@ import { hostOf } from '../../../crdts/handles/host-owner.ts';
 import { violation } from './laws.ts';
 import type { Version } from './options.ts';
 import { currentProcess, type Process } from './scheduler.ts';
-import { cascadingOf, isReadable, pathOfField, type RowName, rowNamed, StoredRows } from './stored-rows.ts';
+import { cascadingOf, isReadable, type RowName, rowNamed, StoredRows } from './stored-rows.ts';
 import { printed } from './values.ts';
 import { coversKey } from '../../core/cluster/prefixes.ts';
 import type { Values } from '../../core/schema/row-checks.ts';
@@ -35,7 +34,6 @@ export interface Orphan {
   /** The value of the reference. */
   readonly entry: Entry;
   readonly parentKey: string;
-  readonly hasParentTrash: boolean;
 }
 
 const isOrphan = ({ issues }: Problem): boolean => issues.some(({ message }) => message === ORPHANED);
@@ -52,7 +50,6 @@ export class RelationCheck {
   readonly #who: string;
   readonly #data: Store | Space;
   readonly #definitions: readonly Definition[];
-  readonly #hasTrash: boolean;
   /**
    * Keeps the live values from garbage collection. A collected one would be read anew, which hides a missed update and
    * makes a story vary between runs.
@@ -63,21 +60,11 @@ export class RelationCheck {
   constructor(who: string, data: Store | Space, { collections }: Version) {
     this.#who = who;
     this.#data = data;
-    const all = Object.values(collections);
-    this.#hasTrash = all.some(({ trash }) => trash !== undefined);
-    this.#definitions = all.filter(
-      ({ references, uniqueGroups, trash }) => references.length + uniqueGroups.length > 0 || trash,
-    );
-  }
-
-  /** The app has no reference, no unique field and no trash. */
-  get isIdle(): boolean {
-    return this.#definitions.length === 0;
+    this.#definitions = Object.values(collections);
   }
 
   /** Checks after each step of the live values, while `isOpen`. `also` checks more. */
   follow(isOpen: () => boolean, also?: () => void): void {
-    if (this.isIdle) return;
     const process = currentProcess() as Process;
     // The hub's own listener comes first.
     hubOf(this.#data).source.onStep((paths) => {
@@ -96,14 +83,13 @@ export class RelationCheck {
     for (const definition of this.#inUse()) {
       this.#checkReferences(definition, (key) => coversKey(prefixes, key));
       this.#checkWinners(definition);
-      if (this.#hasTrash) this.#checkTrash(definition, this.#stored(prefixes));
+      this.#checkTrash(definition, this.#stored(prefixes));
     }
   }
 
   /** Call on the only member, for the collections that its rules validate. */
   checkNoDuplicates(validated: readonly Definition[]): void {
     for (const definition of validated) {
-      if (this.#hasTrash) this.#checkKeptValues(definition);
       const [{ field, ids } = {}] = this.#groupsOf(definition).filter(({ ids }) => ids.length > 1);
       if (ids !== undefined)
         throw violation(
@@ -113,17 +99,18 @@ export class RelationCheck {
     }
   }
 
-  /** Returns the stored rows under a lost parent, also those that are in the trash. */
+  /** Returns the stored rows whose parent is missing. */
   orphans(prefixes: readonly string[]): Orphan[] {
     const stored = this.#stored(prefixes);
     return this.#inUse()
-      .flatMap((definition) => this.#storedRowsOf(definition, stored))
+      .flatMap((definition) => this.#storedRowsOf(definition))
+      .filter((row) => stored.hasId(row))
       .flatMap((row) =>
         cascadingOf(row).flatMap((reference) => {
           const parent = stored.parentOf(row, reference);
-          if (parent === undefined || !stored.isLost(parent)) return [];
+          if (parent === undefined || !stored.isMissing(parent)) return [];
           const entry = this.#winnerOf(reference, row.id) as Entry;
-          return { key: row.key, entry, parentKey: parent.key, hasParentTrash: parent.definition.trash !== undefined };
+          return { key: row.key, entry, parentKey: parent.key };
         }),
       );
   }
@@ -136,26 +123,28 @@ export class RelationCheck {
     );
   }
 
-  #storedRowsOf(definition: Definition, stored: StoredRows): RowName[] {
+  #storedRowsOf(definition: Definition): RowName[] {
     // `keys()` may be ahead of what live values read.
     const maps = rowsUnder(hubOf(this.#data).source, keysPrefix(`${definition.name}/`));
     const ids = Array.from(maps, ({ map }) => nameAt(map, 0).slice(definition.name.length + 1));
-    return ids.map((id) => rowNamed(definition, id)).filter((row) => !row.id.includes('/') && stored.hasId(row));
+    return ids.map((id) => rowNamed(definition, id)).filter((row) => !row.id.includes('/'));
   }
 
-  /** A trash hides exactly the marked rows and those that cascade from them, and lists the marked ones that a restore would show. */
+  /** A collection shows exactly the rows that are not missing, and `trashed` lists those that a restore would show. */
   #checkTrash(definition: Definition, stored: StoredRows): void {
-    const known = new Set([...this.#rowsOf(definition), ...this.#problemsOf(definition)].map(({ id }) => id));
-    const trashed = definition.trash ? this.#hold(this.#collectionOf(definition).trashed).get() : [];
+    const shown = new Set(this.#rowsOf(definition).map(({ id }) => id));
+    const problems = new Set(this.#problemsOf(definition).map(({ id }) => id));
+    const trashed = this.#hold(this.#collectionOf(definition).trashed).get();
     const unchecked = new Set(trashed.map(({ row }) => row.id));
-    for (const row of this.#storedRowsOf(definition, stored)) {
-      const isHidden = stored.isHidden(row);
-      if (isHidden && known.has(row.id))
-        throw violation(11, `${this.#who} shows ${row.key} or lists it as a problem, but it is in the trash.`);
-      if (!isHidden && !known.has(row.id))
-        throw violation(11, `${this.#who} hides ${row.key}, but neither it nor a parent is in the trash.`);
-      const parents = cascadingOf(row).flatMap((reference) => stored.parentOf(row, reference) ?? []);
-      if (stored.markOf(row) === undefined || parents.some((parent) => stored.isMissing(parent))) continue;
+    for (const row of this.#storedRowsOf(definition)) {
+      if (!stored.hasId(row) && shown.has(row.id))
+        throw violation(11, `${this.#who} shows ${row.key}, but it is deleted.`);
+      if (stored.hasId(row) && !stored.isMissing(row) && !shown.has(row.id) && !problems.has(row.id))
+        throw violation(11, `${this.#who} hides ${row.key}, but neither it nor a parent is deleted.`);
+      if (!stored.isInTrash(row)) continue;
+      const restored = stored.restored(row);
+      const parents = cascadingOf(row).flatMap((reference) => restored.parentOf(row, reference) ?? []);
+      if (parents.some((parent) => stored.isMissing(parent))) continue;
       if (!unchecked.delete(row.id) && isReadable(this.#data, row))
         throw violation(11, `${this.#who} has ${row.key} in the trash, but \`trashed\` does not list it.`);
     }
@@ -166,30 +155,8 @@ export class RelationCheck {
       );
   }
 
-  /** A row in the trash keeps its unique values, so that a restore meets no duplicate. */
-  #checkKeptValues(definition: Definition): void {
-    const stored = this.#stored(['']);
-    const rows = definition.uniqueGroups.length === 0 ? [] : this.#storedRowsOf(definition, stored);
-    for (const fields of definition.uniqueGroups) {
-      const columns = [...definition.columns.values()].filter(({ name }) => fields.includes(name));
-      const holders = new Map<string, RowName>();
-      for (const row of rows) {
-        const values = columns.map((column) => stored.valueAt(pathOfField(row, column)) ?? '');
-        if (values.includes('') || !isReadable(this.#data, row)) continue;
-        const other = holders.get(printed(values));
-        if (other !== undefined && [row, other].some((each) => stored.isHidden(each)))
-          throw violation(
-            12,
-            `${this.#who} has accepted one ${fields.join(' and ')} for ${other.key} and ${row.key}, of which one is in the trash.`,
-          );
-        holders.set(printed(values), row);
-      }
-    }
-  }
-
   /** Also those of `definition.under(prefix)`. */
   #inUse(): Definition[] {
-    if (this.isIdle) return [];
     const names = new Set(Array.from(this.#data.keys(''), (key) => key.slice(0, Math.max(0, key.lastIndexOf('/')))));
     return this.#definitions.flatMap((definition) => {
       const prefixed = [...names].filter((name) => name.endsWith(`/${definition.name}`));

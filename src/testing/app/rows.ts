@@ -1,4 +1,4 @@
-/** The laws about rows: saving a shown row changes nothing (law 3), and a row is whole (law 2). */
+/** The laws about rows: saving a shown row changes nothing (law 3), a row is whole (law 2), and a deleted one reserves nothing (law 12). */
 import { hasCode } from '../../../crdts/errors/error.ts';
 import { endOfPrefix, keyPrefix, parsePath, type Path } from '../../../crdts/encoding/path.ts';
 import { namesOf } from '../../../crdts/records/record.ts';
@@ -6,13 +6,15 @@ import { EDITED, ID } from '../../../crdts/rows/row-layout.ts';
 import { type Collection, collection } from '../../app/collections/collection.ts';
 import type { Definition } from '../../app/collections/schema/definition.ts';
 import type { Fields, Patch } from '../../app/collections/schema/fields.ts';
-import { ORPHANED } from '../../app/collections/reading/rows.ts';
+import { ORPHANED, type Problem } from '../../app/collections/reading/rows.ts';
+import { valuesIn } from '../../app/collections/relations/unique-groups.ts';
 import { hostOf } from '../../../crdts/handles/host-owner.ts';
 import type { Space } from '../../api/store/space/space-api.ts';
 import type { Store } from '../../api/store/store.ts';
 import { violation } from './laws.ts';
+import type { Ledger } from './ledger.ts';
 import type { Version } from './options.ts';
-import { isReadable, rowNamed, StoredRows } from './stored-rows.ts';
+import { isReadable, rowAt, rowNamed, StoredRows } from './stored-rows.ts';
 import { nameOf, printed, shown } from './values.ts';
 
 interface Found {
@@ -64,6 +66,36 @@ export function checkSaving(user: string, store: Store | Space, { collections }:
   return count;
 }
 
+/** Inserts each row of the trash again, in a batch that is abandoned. Only a shown row may have its unique values. */
+export function checkFree(user: string, store: Store | Space, { collections }: Version): void {
+  for (const definition of Object.values(collections)) {
+    const rows = collection(store, definition);
+    for (const { row } of rows.trashed.get()) {
+      const values: Readonly<Record<string, unknown>> = row;
+      const isFree = (fields: readonly string[]): boolean =>
+        fields.every((name) => (values[name] ?? '') !== '') && rows.getBy(valuesIn(fields, row) as never) === undefined;
+      const free = definition.uniqueGroups.filter(isFree).flat();
+      try {
+        store.batch(() => {
+          rows.insert(row as never);
+          throw ABANDON;
+        });
+      } catch (error) {
+        // A shown value need not be a valid input, and the user need not have the right to insert.
+        const issues = hasCode(error, ['InvalidRow']) ? (error.facts['issues'] as Problem['issues']) : [];
+        if (
+          hasCode(error, ['RowExists']) ||
+          issues.some(({ field, message }) => free.includes(field) && / has (this value|the same )/.test(message))
+        )
+          throw violation(
+            12,
+            `On the device of ${user}, the deleted ${definition.name}/${row.id} blocks an insert: ${String(error)}`,
+          );
+      }
+    }
+  }
+}
+
 const ABANDON = new Error('The batch was only a trial.');
 
 /** Returns the error of the update, or describes a write to any field but `field`. */
@@ -96,17 +128,22 @@ function trySaving(
 }
 
 /** Each row on a member must have the required fields of at least one version. Law 11 checks the orphans. */
-export function checkRowsWhole(store: Store | Space, versions: readonly Version[]): void {
+export function checkRowsWhole(store: Store | Space, versions: readonly Version[], ledger: Ledger): void {
   const found = versions.flatMap(({ collections }) =>
     Object.values(collections).flatMap((each) => rowsOf(store, each)),
   );
-  // A collection says nothing about a hidden row, but a restore must not show half of one.
-  const isWholeInTrash = ({ id, rows: { definition } }: Found): boolean =>
-    StoredRows.of(store).isHidden(rowNamed(definition, id)) && isReadable(store, rowNamed(definition, id));
+  // A restore must not show half of a row.
+  for (const { key } of ledger.markings.map(({ write }) => write)) {
+    const rows = versions.flatMap((version) => rowAt(version, key) ?? []);
+    if (rows[0] !== undefined && StoredRows.of(store).isInTrash(rows[0]) && !rows.some((row) => isReadable(store, row)))
+      throw violation(2, `The row ${key} is in the trash, but no version of the app could read it after a restore.`);
+  }
+  const isOrphan = ({ id, rows: { definition } }: Found): boolean =>
+    StoredRows.of(store).isMissing(rowNamed(definition, id)) && isReadable(store, rowNamed(definition, id));
   const isShown = ({ id, rows }: Found): boolean =>
     rows.get(id) !== undefined ||
     rows.problems.get().some((each) => each.id === id && each.issues.every(({ message }) => message === ORPHANED));
-  const whole = new Set(found.filter((each) => isShown(each) || isWholeInTrash(each)).map(({ key }) => key));
+  const whole = new Set(found.filter((each) => isShown(each) || isOrphan(each)).map(({ key }) => key));
   const broken = found.find(({ key }) => !whole.has(key));
   if (broken === undefined) return;
   const issues = broken.rows.problems.get().find(({ id }) => id === broken.id)?.issues;

@@ -94,12 +94,14 @@ export class Process {
 
 export class Scheduler {
   nowMs = 0;
+  /** How far the wall clock has been set ahead. No timer notices that. */
+  skippedMs = 0;
   /** The next task is last. */
   readonly #tasks: Task[] = [];
   #end: { readonly error: unknown } | 'done' | undefined;
 
   get wallMs(): number {
-    return START_MS + Math.floor(this.nowMs);
+    return START_MS + this.skippedMs + Math.floor(this.nowMs);
   }
 
   add(task: Task, delayMs: number): Task {

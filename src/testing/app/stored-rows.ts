@@ -2,15 +2,18 @@
  * Reads from one replica's records which rows exist, which are in the trash, and what they belong to. The laws compare the
  * product's answers with it, so it shares no code with src/core/schema/row-state.ts, and remembers nothing.
  */
-import { keyPrefix, type Path, typed } from '../../../crdts/encoding/path.ts';
-import { type Entry, liveEntries } from '../../../crdts/records/record.ts';
-import { ID_SUFFIX, PURGED_SUFFIX, suffixOf, TRASHED_SUFFIX } from '../../../crdts/rows/row-layout.ts';
-import { decodeValue, rivals } from '../../../crdts/types/register.ts';
+import { endOfPrefix, keyPrefix, type Path, typed } from '../../../crdts/encoding/path.ts';
+import { storedOf } from '../../../crdts/deletes/cover.ts';
+import { CoveredRecords } from '../../../crdts/deletes/covered-records.ts';
+import { type Entry, ofKind } from '../../../crdts/records/record.ts';
+import { ID_SUFFIX, suffixOf } from '../../../crdts/rows/row-layout.ts';
+import { byPrecedence, decodeValue, rivals } from '../../../crdts/types/register.ts';
 import type { Definition, Reference } from '../../app/collections/schema/definition.ts';
-import { rowAt as recordsAt } from '../../app/collections/reading/row-records.ts';
+import { rowOfRecords } from '../../app/collections/reading/row-records.ts';
 import { RowReader } from '../../app/collections/reading/rows.ts';
 import { hubOf } from '../../app/live/hub.ts';
 import { hostOf } from '../../../crdts/handles/host-owner.ts';
+import { deletionsAt, idPathOf, isListed, type Read } from './stored-marks.ts';
 import type { Version } from './options.ts';
 import type { WritingOwner } from '../../api/store/space/store-host.ts';
 import { coversKey } from '../../core/cluster/prefixes.ts';
@@ -47,10 +50,12 @@ const mapOf = ({ key }: RowName): Path => typed(keyPrefix(key), 'map');
 export const pathOfField = (row: RowName, { storedName }: Reference['column']): Path =>
   mapOf(row) + suffixOf(storedName, 'register');
 
-/** Whether its collection could show the row, if no trash hid it and its parents were there. */
+/** Whether its collection could show the row, if it were restored and its parents were there. */
 export function isReadable(store: object, row: RowName): boolean {
   const reader = new RowReader({ columns: row.definition.columns, trash: undefined });
-  const stored = reader.read(row.id, recordsAt(hubOf(store).source, mapOf(row)), undefined);
+  const map = mapOf(row);
+  const records = new CoveredRecords(hubOf(store).source, true).scan(map, endOfPrefix(map));
+  const stored = reader.read(row.id, rowOfRecords(map, records), undefined);
   return typeof stored === 'object' && stored.row !== undefined;
 }
 
@@ -86,15 +91,21 @@ export class StoredRows {
     return this.winnerAt(mapOf(row) + ID_SUFFIX) !== undefined;
   }
 
-  /** Returns the mark with which the row itself is in the trash. */
-  markOf(row: RowName): Entry | undefined {
-    const path = mapOf(row) + TRASHED_SUFFIX;
-    return row.definition.trash && typeof this.valueAt(path) === 'number' ? this.winnerAt(path) : undefined;
+  /** The row is deleted, and a user may restore it. A row that has gone with its parent is not in the trash. */
+  isInTrash({ key }: RowName): boolean {
+    const read: Read = (path) => storedOf(this.#entries(path));
+    const deletions = deletionsAt(read, keyPrefix(key));
+    const ids = ofKind(read(idPathOf(keyPrefix(key))), 'live').toSorted(byPrecedence);
+    if (ids[0] === undefined || !ids.every((id) => isListed(deletions.flat(), id))) return false;
+    const hiding = deletions.filter((parts) => isListed(parts, ids[0]!)).flat();
+    return hiding.every(({ parent, kind }) => parent === undefined && (kind === 'open' || kind === 'addition'));
   }
 
-  /** Members have yet to remove its children. */
-  isBeingPurged(row: RowName): boolean {
-    return liveEntries(this.#entries(mapOf(row) + PURGED_SUFFIX), Date.now()).length > 0;
+  /** Returns the rows as they would be after a restore of this one. */
+  restored({ key }: RowName): StoredRows {
+    const lifted = new CoveredRecords({ entries: this.#entries, scan: () => [] }, true);
+    const read: Read = (path) => (path.startsWith(keyPrefix(key)) ? lifted.entries(path) : this.#entries(path));
+    return new StoredRows(read, this.#mayRead);
   }
 
   parentOf(row: RowName, { column, parent }: Reference): RowName | undefined {
@@ -111,21 +122,8 @@ export class StoredRows {
     return [...line.values()];
   }
 
-  /** The row, or one that it cascades from, is deleted or in the trash. */
+  /** The row, or one that it cascades from, is deleted. */
   isMissing(row: RowName): boolean {
-    return this.lineOf(row).some(
-      (each) => this.#mayRead(each.key) && (!this.hasId(each) || this.markOf(each) !== undefined),
-    );
-  }
-
-  /** The row is missing, and not only by a trash or an unfinished purge. So its children are orphans. */
-  isLost(row: RowName): boolean {
-    return this.lineOf(row).some((each) => this.#mayRead(each.key) && !this.hasId(each) && !this.isBeingPurged(each));
-  }
-
-  /** The row is in the trash, or is hidden with a row that is. */
-  isHidden(row: RowName): boolean {
-    const parents = cascadingOf(row).flatMap((reference) => this.parentOf(row, reference) ?? []);
-    return this.markOf(row) !== undefined || parents.some((parent) => this.isMissing(parent) && !this.isLost(parent));
+    return this.lineOf(row).some((each) => this.#mayRead(each.key) && !this.hasId(each));
   }
 }

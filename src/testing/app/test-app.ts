@@ -29,7 +29,7 @@ export interface AppTestReport {
   readonly seed: number;
   /** How often each action, fault and validation result occurred, such as `batches refused` or `takes refused while enough was left`. It shows what the runs have covered. */
   readonly counts: Readonly<Record<string, number>>;
-  /** How often a check passed only because a known fault can explain the result, by the fault's id, such as `F4`. */
+  /** How often a check passed only because a known fault can explain the result, by the fault's id, such as `F2`. */
   readonly excused?: Readonly<Record<string, number>>;
 }
 
@@ -103,10 +103,7 @@ async function runAll(app: App): Promise<AppTestReport> {
     for (const [name, count] of world.counts) counts[name] = (counts[name] ?? 0) + count;
   }
   if (replay === undefined && runs * app.steps >= STEPS_ENOUGH && counts[scenario.proof] === undefined) {
-    const why =
-      app.scenario === 'mistake'
-        ? 'No user had a row of a collection with a trash'
-        : 'No write of any action was accepted';
+    const why = app.scenario === 'mistake' ? 'No user had a row to delete' : 'No write of any action was accepted';
     const text = `${why}, so nothing was tested. Check the rights and the rules. Counts: ${JSON.stringify(counts)}`;
     throw new HearsayError('InvalidOption', text, { counts });
   }

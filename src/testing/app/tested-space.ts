@@ -33,6 +33,8 @@ export class TestedSpace {
   readonly members: (Store | Space)[] = [];
   /** What `authorize` answers now, by user. */
   readonly rights = new Map<string, Authorization>();
+  /** The paths under which a quota has made a member purge by force. */
+  readonly forcedPrefixes: string[] = [];
   isDeleted = false;
 
   constructor(name: string | undefined, parts: Omit<ValidationResultsParts, 'ledger'>) {

@@ -18,7 +18,8 @@
  */
 import type { Clock } from '../../../crdts/causality/clock.ts';
 import { type Path, typeOf } from '../../../crdts/encoding/path.ts';
-import { TRASHED_SUFFIX } from '../../../crdts/rows/row-layout.ts';
+import { storedOf } from '../../../crdts/deletes/cover.ts';
+import { isMarkPath } from '../../../crdts/deletes/mark-path.ts';
 import { isLedgerPath, stockRecordAt } from '../../../crdts/stocks/stock-path.ts';
 import { counterValue } from '../../../crdts/types/counter.ts';
 import { decodeValue, encodeValue } from '../../../crdts/types/register.ts';
@@ -32,7 +33,16 @@ import type { Space } from '../../api/store/space/space-api.ts';
 import type { Store } from '../../api/store/store.ts';
 import type { StoreStatus } from '../../api/types/status.ts';
 import { violation } from './laws.ts';
-import { type Batch, engineOf, isEditedFlag, isRowId, type Ledger, type Write, wasRefusedDelete } from './ledger.ts';
+import {
+  type Batch,
+  engineOf,
+  isEditedFlag,
+  isRowId,
+  type Ledger,
+  isRestoredFlag,
+  textOfMarks,
+  type Write,
+} from './ledger.ts';
 import type { Version } from './options.ts';
 import { cascadingOf, pathOfField, rowAt, type RowName, rowNamed, StoredRows } from './stored-rows.ts';
 import { isCounter, isDocument, nameOf, NOTHING, shown, stockChangeOf, textOfBody, textOfSum } from './values.ts';
@@ -74,8 +84,10 @@ interface Undone {
 const REFUSALS_MAX = 2;
 
 const changesOf = (batch: Batch | undefined): Write[] =>
-  batch?.writes.filter((write) => write.before !== write.after && !isEditedFlag(write) && !isDocument(write.path)) ??
-  [];
+  batch?.writes.filter(
+    (write) =>
+      write.before !== write.after && !isEditedFlag(write) && !isRestoredFlag(write) && !isDocument(write.path),
+  ) ?? [];
 
 const rightsIn = ({ signIn }: StoreStatus): string => JSON.stringify([signIn?.read, signIn?.write]);
 
@@ -266,7 +278,7 @@ export class UndoCheck {
     this.#openBeside([...step.batch.writes, ...undo.writes]);
     for (const { path, before, after, seen, key } of changesOf(undo)) {
       const isRestored = undo.writes.some((write) => write.key === key && isRowId(write) && write.after !== NOTHING);
-      if (typeOf(path) !== 'register' || isRestored) continue;
+      if (typeOf(path) !== 'register' || isMarkPath(path) || isRestored) continue;
       const holders = [...seen].filter((write) => write.after === before);
       const isTheirs = (write: Write): boolean =>
         !this.#own.has(write.batch) && [...seen].every((own) => !this.#own.has(own.batch) || write.seen.has(own));
@@ -279,31 +291,16 @@ export class UndoCheck {
   }
 
   #checkCertain(step: Step, expected: ReadonlyMap<Path, readonly string[]>, undo: Batch | undefined): void {
-    const failure = (text: string): Error =>
-      violation(
-        4,
-        `The undo must revert ${step.batch.name}, but ${text}.`,
-        this.#isCorrectedOver(step) ? 'F56' : undefined,
-      );
+    const failure = (text: string): Error => violation(4, `The undo must revert ${step.batch.name}, but ${text}.`);
     if (undo === undefined) throw failure('it does nothing');
     const stray = changesOf(undo).find((write) => !isPartOf(step, write));
     if (stray !== undefined) throw failure(`it changes ${nameOf(stray.path)} to ${stray.after}`);
     if (!revertsStocks(step, undo)) throw failure('it does not change each stock by the opposite amount');
     for (const [path, values] of expected) {
       const actual = this.#read(path);
-      if (!isAmong(values, path, actual)) throw failure(`${nameOf(path)} is then ${actual}, not ${values[0]}`);
+      if (!values.includes(actual)) throw failure(`${nameOf(path)} is then ${actual}, not ${values[0]}`);
     }
     this.#undos.push({ step, undo });
-  }
-
-  /** Whether the step is a delete, and the compensating write of another user's refused delete shows its row again. */
-  #isCorrectedOver({ batch }: Step): boolean {
-    const isShown = ({ key }: Write): boolean => {
-      const row = rowAt(this.#version, key);
-      return row !== undefined && StoredRows.of(this.#store).hasId(row);
-    };
-    const isCause = (other: Batch): boolean => other.author !== batch.author && wasRefusedDelete(other, batch);
-    return batch.writes.filter(isRowId).some(isShown) && this.#ledger.batches.some(isCause);
   }
 
   /** Call at the end. The device may have undone a step before it could know that a member would refuse it. */
@@ -314,7 +311,8 @@ export class UndoCheck {
   }
 
   #read(path: Path): string {
-    return shown(path, hostOf(this.#store).entries(path));
+    const entries = hostOf(this.#store).entries(path);
+    return isMarkPath(path) ? textOfMarks(storedOf(entries)) : shown(path, entries);
   }
 
   #isKnownRefused({ isStored, compensation }: Batch): boolean {
@@ -338,7 +336,7 @@ export class UndoCheck {
       const isKnownBefore = other.compensation !== undefined && batch.clock.contains(other.compensation);
       return (
         !isKnownBefore &&
-        (!this.#isKnownRefused(other) || !this.#own.has(other) || !other.isRecorded || (isEarlier && isRowId(write)))
+        (!this.#isKnownRefused(other) || !this.#own.has(other) || !other.isRecorded || (isEarlier && isOfRow(write)))
       );
     };
     // Lists keep records of moves, and a delete of a deleted row removes only leftovers. Neither comes back exactly.
@@ -350,13 +348,13 @@ export class UndoCheck {
     if (step.isOpen || step.origin?.batch.isRefused || [...this.#own].some(isInDoubt)) return undefined;
     if (changes.some((write) => this.#isInUse(write))) return undefined;
     const disturbing = neighbours.filter(isDisturbing);
-    const isWhole = batch.writes.some((write) => isRowId(write) || !isPlain(write));
+    const isWhole = batch.writes.some((write) => isOfRow(write) || !isPlain(write));
     const isKept = ({ key, path, isReset }: Write): boolean =>
       !disturbing.some(
         (other) =>
           isWhole ||
           other.batch.isRefused ||
-          (other.key === key && isRowId(other)) ||
+          (other.key === key && isOfRow(other)) ||
           (other.path === path && (!isCounter(path) || isReset || other.isReset)),
       );
     if (!batch.writes.every(isPlain) && !batch.writes.some(isRowId)) return undefined;
@@ -366,7 +364,7 @@ export class UndoCheck {
         .filter((write) => isKept(write) && !this.#hasLeftMissingRow(write))
         .map((write) => [write.path, this.#reverted(write)]),
     );
-    return [...expected].some(([path, values]) => !isAmong(values, path, this.#read(path))) ? expected : undefined;
+    return [...expected].some(([path, values]) => !values.includes(this.#read(path))) ? expected : undefined;
   }
 
   /** Whether the write inserts a row that undo keeps, because another batch refers to it or has added a key under it. */
@@ -383,7 +381,8 @@ export class UndoCheck {
     return this.#ledger.batches.flatMap(({ writes }) => writes).some((write) => isOutside(write) && uses(write));
   }
 
-  #reverted({ batch, path, key, before, after, seen }: Write): readonly string[] {
+  #reverted({ batch, path, key, before, after, seen, isMark }: Write): readonly string[] {
+    if (isMark) return [before];
     if (batch.writes.some((write) => write.key === key && isRowId(write) && write.before === NOTHING)) return [NOTHING];
     if (isCounter(path))
       return [textOfSum(counterValue(hostOf(this.#store).entries(path)) - sumOf(after) + sumOf(before))];
@@ -393,9 +392,16 @@ export class UndoCheck {
   }
 }
 
-/** Undoing an insert or a delete concerns the whole row. `revertsStocks` checks the lines of stocks. */
-const isPartOf = ({ batch }: Step, { path, key }: Write): boolean =>
-  isLedgerPath(path) || batch.writes.some((write) => write.path === path || (write.key === key && isRowId(write)));
+/** Whether the write inserts, deletes or restores a row. */
+const isOfRow = (write: Write): boolean => isRowId(write) || write.isMark;
+
+/** Undoing such a write concerns the whole row, with its children. `revertsStocks` checks the lines of stocks. */
+const isPartOf = ({ batch }: Step, { path, key, marks, unmarks }: Write): boolean =>
+  isLedgerPath(path) ||
+  batch.writes.some((write) => write.path === path || (write.key === key && isOfRow(write))) ||
+  (batch.writes.some(isOfRow) &&
+    marks.length + unmarks.length > 0 &&
+    [...marks, ...unmarks].every(({ parent }) => parent !== undefined));
 
 const reaches = (step: Step, undo: Batch): boolean =>
   changesOf(undo).every((write) => isPartOf(step, write)) && revertsStocks(step, undo);
@@ -412,7 +418,3 @@ function revertsStocks({ batch }: Step, undo: Batch): boolean {
   }
   return [...sums.values()].every((sum) => sum === 0);
 }
-
-/** An undo takes a row out of the trash as a restore does, by writing false. */
-const isAmong = (values: readonly string[], path: Path, actual: string): boolean =>
-  values.includes(actual) || (path.endsWith(TRASHED_SUFFIX) && actual === 'false' && values.includes(NOTHING));

@@ -20,7 +20,7 @@ import type { Change, ReadingRule } from '../../core/replica/rules/validation/ru
 import type { Rules } from '../../core/replica/rules/rules.ts';
 import { excuseOf, type FaultId } from '../kit/excuses.ts';
 import { violation } from './laws.ts';
-import { type Batch, describe, type Ledger, type Write } from './ledger.ts';
+import { type Batch, describe, isEditedFlag, isRestoredFlag, type Ledger, type Write } from './ledger.ts';
 import { checkDiscard } from './member-deletes.ts';
 import { fallsWithMove } from './moves.ts';
 import { fallsWithAddition } from './stocks.ts';
@@ -44,8 +44,6 @@ export class ValidationResults {
   /** Each change of rights, with the key prefixes that the user may certainly write after it. */
   readonly newRights: { readonly user: string; readonly write: readonly string[]; readonly read: readonly string[] }[] =
     [];
-  /** Each is called when a batch gets its first validation result. */
-  readonly listeners: ((batch: Batch) => void)[] = [];
   readonly #parts: ValidationResultsParts;
   readonly #ledger: Ledger;
   /** The latest replica of each member. */
@@ -57,10 +55,6 @@ export class ValidationResults {
   constructor(parts: ValidationResultsParts) {
     this.#parts = parts;
     this.#ledger = parts.ledger;
-  }
-
-  get isOneMember(): boolean {
-    return this.#parts.isOneMember;
   }
 
   /** Counts a result that breaks a law, and that this known fault can explain. */
@@ -105,7 +99,7 @@ export class ValidationResults {
       if (batch === undefined) return;
       this.writtenOnMember(batch, 'discards by members');
       try {
-        checkDiscard(this.#ledger, engine, batch, changes);
+        checkDiscard(batch, changes);
       } catch (error) {
         this.#parts.fail(error as Error);
       }
@@ -182,7 +176,6 @@ export class ValidationResults {
   }
 
   #number(batch: Batch): void {
-    if (batch.resultNumber === undefined) for (const listener of this.listeners) listener(batch);
     batch.resultNumber ??= ++this.#count;
     batch.resultMs ??= Date.now();
   }
@@ -207,7 +200,13 @@ export class ValidationResults {
     this.#validated = undefined;
     if (batch === undefined) return true;
     const before = this.#ledger.difference(dataOf(reader), ({ isStored }) => isStored);
-    const after = this.#ledger.difference(dataOf(reader.after), (write) => write.isStored || write.batch === batch);
+    // A batch that has marks and other writes is validated in phases (src/core/replica/trash/batch-marks.ts).
+    const isPhased =
+      batch.writes.some(({ isMark }) => isMark) &&
+      !batch.writes.every((write) => write.isMark || isEditedFlag(write) || isRestoredFlag(write));
+    const after = isPhased
+      ? undefined
+      : this.#ledger.difference(dataOf(reader.after), (write) => write.isStored || write.batch === batch);
     const text = before === undefined ? after && `after ${batch.name}, ${after}` : `before ${batch.name}, ${before}`;
     if (text !== undefined) this.#parts.fail(violation(1, `The rules are told that ${text}.`));
     return true;

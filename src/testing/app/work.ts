@@ -2,7 +2,7 @@
  * Law 5, for one device. Each durable batch of the user must end up on a member, or in the device's list of refused or
  * withheld writes. That must already be so whenever the status says that nothing is only on the device.
  *
- * An *item* is an entry of one of those lists. laws.ts lists the laws by number. An id such as F4 names an entry of
+ * An *item* is an entry of one of those lists. laws.ts lists the laws by number. An id such as F2 names an entry of
  * docs/reference/KNOWN-FAULTS.md.
  */
 import { TOMBSTONE } from '../../../crdts/records/record.ts';
@@ -23,15 +23,10 @@ import { WITHHELD } from '../../core/replica/outcomes/withholding.ts';
 import type { Space } from '../../api/store/space/space-api.ts';
 import type { Store } from '../../api/store/store.ts';
 import { keyOfId } from '../../api/store/space/withheld-items.ts';
-import {
-  hasMissedDeletes,
-  isHiddenByDelete,
-  isRestoredWithRow,
-  mayBeSavedBeforeDelete,
-  mayLackRow,
-} from './deleted-rows.ts';
+import { isHiddenByDelete, mayLackRow } from './deleted-rows.ts';
+import type { Marking } from './deletes.ts';
 import { violation } from './laws.ts';
-import { type Batch, isRowId, type Ledger, type Write } from './ledger.ts';
+import { type Batch, isRestoredFlag, isRowId, type Ledger, type Write } from './ledger.ts';
 import type { IsKept } from './options.ts';
 import type { Orphan } from './relations.ts';
 import { isCounter, isDocument, nameOf, NOTHING, stockChangeOf, textOfBody } from './values.ts';
@@ -62,13 +57,10 @@ export class Work {
   readonly #items = new Map<Item, Dot>();
   readonly #withheldKeys = new Set<string>();
   #expectations: Expectation[] = [];
-  /** The batches that got their validation result while this device was offline. */
-  readonly #missed = new WeakSet<Batch>();
 
-  constructor(user: string, results: ValidationResults, isOffline: () => boolean) {
+  constructor(user: string, results: ValidationResults) {
     this.#user = user;
     this.#results = results;
-    results.listeners.push((batch) => isOffline() && this.#missed.add(batch));
   }
 
   add(batch: Batch): void {
@@ -161,24 +153,23 @@ export class Work {
   /** Law 11. Call in the end, with the orphans that the device hides. */
   checkOrphans(ledger: Ledger, store: Store | Space, orphans: readonly Orphan[]): void {
     const isStored = (key: string): boolean => store.map(key).field(ID).register().get() !== undefined;
-    for (const { key, entry, parentKey, hasParentTrash } of orphans) {
-      // A row under a stored orphan returns with it, or is listed as unsaved once that is removed.
-      const write = isStored(parentKey) ? undefined : ledger.writeOf(entry);
-      if (write === undefined || !this.#batches.includes(write.batch) || this.#wasListed(key)) continue;
-      if (isRestoredWithRow(write)) continue;
-      const text = `${write.batch.name} puts ${key} under ${parentKey}, which is gone. It was not listed as unsaved.`;
-      // Only a new row goes silently with its parent, and only if that has no trash.
-      if (hasParentTrash || !write.batch.writes.some((each) => each.key === key && isRowId(each)))
-        throw violation(11, text);
-      if (mayBeSavedBeforeDelete(ledger, write, parentKey, true)) continue;
-      if (!mayBeSavedBeforeDelete(ledger, write, parentKey, this.#results.isOneMember))
+    for (const { key, entry, parentKey } of orphans) {
+      // A row under a stored orphan returns with it, or is listed as unsaved once that is deleted.
+      const reference = isStored(parentKey) ? undefined : ledger.writeOf(entry);
+      if (reference === undefined || this.#wasListed(key)) continue;
+      const writes = ledger.batches.filter(({ isAccepted }) => isAccepted).flatMap((batch) => batch.writes);
+      const restore = writes.findLast((each) => each.key === key && isRestoredFlag(each) && each.entry.kind === 'live');
+      const { batch } = restore !== undefined && restore.batch.number > reference.batch.number ? restore : reference;
+      // A delete leaves a child that its user may not write.
+      const wasSeen = ({ write: { batch: other, key } }: Marking): boolean =>
+        key === parentKey &&
+        other.isRecorded &&
+        batch.writes.every(({ entry }) => other.clock.has(entry.actor, entry.n));
+      if (this.#batches.includes(batch) && !ledger.markings.some(wasSeen))
         throw violation(
           11,
-          text,
-          hasMissedDeletes(ledger, write, parentKey, (batch) => this.#missed.has(batch)) ? 'F4' : undefined,
+          `${batch.name} puts ${key} under ${parentKey}, which is gone. It was not listed as unsaved.`,
         );
-      // The order of the validation results makes this a lost row, but the device's member may have had another order.
-      this.#results.excuse('F4');
     }
     for (const { id, key, reason } of refusedWrites(store).get()) {
       const [actor, n] = dotOfId(id);
@@ -191,7 +182,11 @@ export class Work {
   /** The library deletes no row by itself, neither an orphan nor a duplicate, unless it has listed that row as unsaved. */
   checkRemoved(batches: readonly Batch[]): void {
     for (const batch of batches.filter((each) => !this.#batches.includes(each))) {
-      const lost = batch.writes.find((write) => isRowId(write) && write.before !== NOTHING && write.after === NOTHING);
+      const lost = batch.writes.find(
+        (write) =>
+          (isRowId(write) && write.before !== NOTHING && write.after === NOTHING) ||
+          write.marks.some(({ kind, parent }) => kind === 'open' && parent === undefined),
+      );
       if (lost !== undefined && !this.#wasListed(lost.key))
         throw violation(
           5,
@@ -243,7 +238,7 @@ export class Work {
       const last = own.findIndex(({ entry }) => entry.actor === actor && entry.n === n);
       if (key !== write.key || last < index) return false;
       const { path, entry, after } = own[last] as Write;
-      if (isDocument(path)) return true;
+      if (isDocument(path) || write.isMark) return true;
       // A reset has no value, unless its batch also adds to the counter.
       if (isCounter(path) && entry.kind === TOMBSTONE) return value === undefined;
       if (isCounter(path)) {

@@ -8,11 +8,14 @@
  * the timing or to the random draws can make such a story miss its bug.
  */
 import { hasCode } from '../../../crdts/errors/error.ts';
+import { keyPrefixOf } from '../../../crdts/encoding/path.ts';
 import { Positions } from '../../../crdts/lists/positions.ts';
 import type { IssueOptions } from '../../platform/auth/issuer.ts';
 import { ClusterKey } from '../../platform/auth/key.ts';
 import { unreachable } from '../../core/protocol/unreachable.ts';
 import { roleInNodeWith } from '../../core/replica/roles.ts';
+import { GRACE_MS } from '../../core/replica/trash/purger.ts';
+import { RETENTION_MS } from '../../core/schema/deleting.ts';
 import { validatedIn } from '../../app/collections/rules/schema-rules.ts';
 import type { Authorize } from '../../runtime/spaces/rights/authorize.ts';
 import { type Environment, openIn } from '../../api/store/open-in.ts';
@@ -29,6 +32,8 @@ import { Disk } from './disk.ts';
 import { Drive } from './drive.ts';
 import { replaceGlobals } from './globals.ts';
 import { violation } from './laws.ts';
+import { engineOf } from './ledger.ts';
+import { checkMarksLeft, watchPurger } from './member-deletes.ts';
 import { checkMoves } from './moves.ts';
 import { DISTANT, FAST, Line, type Network, SLOW, type Speed } from './network.ts';
 import type { App, AppMember, Version } from './options.ts';
@@ -36,6 +41,7 @@ import { RelationCheck } from './relations.ts';
 import { checkRowsWhole } from './rows.ts';
 import { Process, Scheduler } from './scheduler.ts';
 import { Scripts } from './scripts.ts';
+import { deletionsAt } from './stored-marks.ts';
 import { checkStocks } from './stocks.ts';
 import type { Step } from './story.ts';
 import { type Holding, TestedSpace } from './tested-space.ts';
@@ -47,6 +53,7 @@ const SYNC_MS = 15_000;
 /** How long the end of a run waits for everything to sync, and how long nothing may then change. */
 const SETTLE_MS = 120_000;
 const QUIET_MS = 1_000;
+const DAY_MS = 86_400_000;
 /** How long the app's `authorize` takes. */
 const AUTHORIZE_MS = 10;
 /** The limit for one step, and for each call of `setup`, `start`, `invariant` and the checks of `expectSaved`. */
@@ -131,6 +138,7 @@ export class World {
         for (const step of story) await this.#limited(`Step ${step.number}`, () => this.#take(step));
         await this.#settle();
         await this.#limited('The final check', () => this.#check());
+        await this.#limited('The purge', () => this.#checkPurged());
       });
     } finally {
       restore();
@@ -233,8 +241,11 @@ export class World {
     const { process } = line;
     const roleWith: Environment['roleWith'] = (given) => (parts) => {
       const role = roleInNodeWith(given)(parts);
-      if (role.rules !== undefined)
-        this.#spaceNamed(parts.core.space?.name)?.results.watch(name, role.rules, parts.core.engine);
+      const space = this.#spaceNamed(parts.core.space?.name);
+      if (space === undefined || role.rules === undefined || role.purger === undefined) return role;
+      space.results.watch(name, role.rules, parts.core.engine);
+      const fail = (error: unknown): void => this.#scheduler.fail(error);
+      watchPurger(role.purger, parts, { member: name, space, version: this.#app.versions[0], fail });
       return role;
     };
     const authorize: Authorize = ({ user, space }) => {
@@ -414,7 +425,6 @@ export class World {
     const { rules = [], members, versions } = this.#app;
     const validated = members > 1 ? [] : validatedIn([rules].flat(), space.name ?? this.#app.space);
     const relations = new RelationCheck(`The store of ${name}${space.where}`, data, versions[0]);
-    if (relations.isIdle) return;
     // A member that reads a collection also removes its leftovers.
     if (this.#scripts === undefined)
       space.ledger.follow(data, name + space.where, (batch) => space.results.writtenOnMember(batch), true);
@@ -618,6 +628,7 @@ export class World {
     if (divergence !== undefined) throw violation(1, `In the end, ${divergence}.`);
     for (const { members, where } of this.#existing)
       for (const [i, data] of members.entries()) checkStocks(`member ${i + 1}${where}`, data);
+    this.#markedKeys();
     for (const device of devices) device.checkSaving();
     for (const { space, work, opened } of devices.flatMap((device) => device.copies))
       if (opened !== undefined && !space.isDeleted) work.checkDeletedRows(space.ledger);
@@ -625,7 +636,7 @@ export class World {
     for (const { work, batches } of copies) work.checkRemoved(batches);
     for (const { batches } of copies) checkMoves(batches);
     for (const check of copies.flatMap(({ undoChecks }) => undoChecks)) check.checkRefused();
-    for (const { data } of this.#existing) process.run(() => checkRowsWhole(data, versions));
+    for (const { data, ledger } of this.#existing) process.run(() => checkRowsWhole(data, versions, ledger));
     for (const { space, work, opened, tab } of copies.filter((copy) => !copy.space.isDeleted))
       await this.#onMember(
         'A check of `expectSaved`',
@@ -639,6 +650,38 @@ export class World {
       const text = `The invariant does not hold${space.where}${result ? `: ${result}` : '.'}`;
       throw new SimulationFailure('Invariant', text);
     }
+  }
+
+  #markedKeys(): string[] {
+    return this.#existing.flatMap((space) =>
+      checkMarksLeft(this.#first.name + space.where, engineOf(space.data), space),
+    );
+  }
+
+  /** Lets the retention pass, and then the grace period. The members must then have erased all deleted rows, and nothing else. */
+  async #checkPurged(): Promise<void> {
+    if (this.#markedKeys().length === 0) return;
+    for (const device of this.#devices.values()) device.crash();
+    const retentions = this.#existing.flatMap(({ ledger }) => ledger.markings.map(({ retentionMs }) => retentionMs));
+    const own = Object.values(this.#app.versions[0].collections).map(({ trash }) => trash?.retentionMs ?? RETENTION_MS);
+    const isClosed = ({ data, ledger }: TestedSpace): boolean =>
+      ledger.markings.every(({ write }) =>
+        deletionsAt((path) => engineOf(data).read(path).entries, keyPrefixOf(write.path)).every(
+          (parts) => parts[0].parent !== undefined || parts.some(({ kind }) => kind !== 'open' && kind !== 'addition'),
+        ),
+      );
+    this.#note('the devices stop, and the retention passes');
+    this.#scheduler.skippedMs += Math.max(...retentions, ...own) + DAY_MS;
+    await this.#until(() => this.#existing.every(isClosed), SETTLE_MS);
+    // A member counts the grace period from when it gets the closure.
+    await this.#process.sleep(QUIET_MS);
+    this.#note('the grace period passes');
+    this.#scheduler.skippedMs += GRACE_MS + DAY_MS;
+    const hasMarks = (): boolean => this.#existing.some(({ data }) => !engineOf(data).marks.keysUnder('').next().done);
+    await this.#until(() => !hasMarks(), SETTLE_MS);
+    const [key] = this.#markedKeys();
+    if (key !== undefined) throw violation(5, `${key} is still stored after its retention and the grace period.`);
+    for (const { results, where, data } of this.#existing) results.checkData(this.#first.name + where, dataOf(data));
   }
 
   #checkFinished(device: Device): void {

@@ -1,9 +1,10 @@
 /**
- * The event of law 16: an offline user moves a row to the trash, and undoes that at once.
+ * The event of law 16: an offline user deletes a row, and undoes that at once.
  *
  * The undo is a restore, which beats an earlier delete and is listed as unsaved after a purge. Both are intended. So the user leaves alone
  * the rows that another replica has deleted or restored meanwhile, by themselves or with a parent.
  */
+import { MARK_SUFFIX } from '../../../../crdts/deletes/mark-path.ts';
 import { keyPrefix, type Path, typed } from '../../../../crdts/encoding/path.ts';
 import { hasCode } from '../../../../crdts/errors/error.ts';
 import { type Entry, ofKind } from '../../../../crdts/records/record.ts';
@@ -29,7 +30,7 @@ export function makeMistakes(stage: Stage, leaf: Leaf, leaves: readonly Leaf[], 
     each === leaf ? [] : each.views.filter(({ space }) => space === view.space),
   );
   const writable = leaf.role.access.get(view.space)?.write ?? [];
-  for (const rows of Object.values(view.collections).filter(({ definition }) => definition.trash !== undefined)) {
+  for (const rows of Object.values(view.collections)) {
     const { definition } = rows;
     for (const { id } of view.process.run(() => rows.query().get())) {
       const key = `${definition.name}/${id}`;
@@ -54,6 +55,7 @@ function hasDeleted(other: View, own: View, definition: Definition, id: string):
     process.run(() => ofKind(engineOf(data).read(path).entries, 'live'));
   const hasSeen = ({ data }: View, { actor, n }: Entry): boolean => engineOf(data).clock.has(actor, n);
   if (liveAt(other, map + TRASHED_SUFFIX).some((mark) => !hasSeen(own, mark))) return true;
+  if (liveAt(other, map.slice(0, -1) + MARK_SUFFIX).some((mark) => !hasSeen(own, mark))) return true;
   const isShown = other.process.run(() => collection(other.data, definition).get(id)) !== undefined;
   return !isShown && liveAt(own, map + ID_SUFFIX).some((insert) => hasSeen(other, insert));
 }
