@@ -94,7 +94,7 @@ const inTrash =
             rows[verb](row.id),
       ),
     );
-    return random.pick(calls)?.();
+    return unlessInvalid(() => random.pick(calls)?.());
   };
 
 const NAMES = ['a', 'b', 'c'];
