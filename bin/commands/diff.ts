@@ -6,6 +6,7 @@
  * lost events, and clocks cannot show which. `--deep` then compares all contents, first by the digests of 256 buckets
  * and then record by record.
  */
+import { MARK } from '../../crdts/deletes/mark-path.ts';
 import type {
   BucketDigests,
   ClockAnswer,
@@ -163,6 +164,15 @@ function rowsOf({ name, writerText }: Side, side: Differing | null): string[][] 
   return side.dots.map((dot) => {
     if (stock !== undefined)
       return [placeText(stock), 'stock', name, stockChangeText(side), writerText(dot), timeText(dot.timeMs)];
+    if (side.fields?.length === 1 && side.fields[0] === MARK && dot.value === undefined)
+      return [
+        placeText({ ...side, fields: [] }),
+        'row',
+        name,
+        dot.kind === 'value' ? 'delete' : 'restore or purge',
+        writerText(dot),
+        timeText(dot.timeMs),
+      ];
     const what = side.type === 'counter' ? counterText(side, dot) : dot.kind === 'value' ? valueText(dot) : 'delete';
     return [placeText(side), side.type, name, what, writerText(dot), timeText(dot.timeMs)];
   });

@@ -74,6 +74,7 @@ const SIGNS: Readonly<Record<Dot['outcome'], string>> = {
   counts: '✓',
   loses: '·',
   expired: '·',
+  hidden: '·',
   remembered: '×',
 };
 

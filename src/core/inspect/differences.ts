@@ -10,11 +10,13 @@
 import { Clock, dotCountOf } from '../../../crdts/causality/clock.ts';
 import { readStored } from '../../../crdts/errors/corruption.ts';
 import type { Dot } from '../../../crdts/causality/dot.ts';
+import { isMarkPath } from '../../../crdts/deletes/mark-path.ts';
 import { type Path, parsePath, SYSTEM } from '../../../crdts/encoding/path.ts';
 import type { Entry } from '../../../crdts/records/record.ts';
 import { counterValue } from '../../../crdts/types/counter.ts';
 import { plainNumber } from './reading.ts';
 import type { Differences, DifferingDot, DifferingRecord, PageOptions } from './reports.ts';
+import { uncovered } from './deleted-rows.ts';
 import { type ReadRecord, readRecords } from './dot-records.ts';
 import { reportedPayloadOf } from './explain.ts';
 import { dotOfToken, dotToken, LIMIT_DEFAULT, pathToken, placeOf, ValueBudget, VALUES_BYTES } from './place.ts';
@@ -73,18 +75,19 @@ function rangesBehind(ahead: Clock, after: Dot | null): { remaining: Clock; end:
 
 function differingRecord(subject: Subject, { path, row, entries }: ReadRecord, budget: ValueBudget): DifferingRecord {
   const place = placeOf(path);
+  const shown = uncovered(subject.engine, path, row.entries);
   return {
     path: pathToken(path),
     ...place,
-    ...(place.type === 'counter' && { total: plainNumber(readStored(path, () => counterValue(row.entries))) }),
-    isDeleted: !row.entries.some(({ kind }) => kind === 'live'),
+    ...(place.type === 'counter' && { total: plainNumber(readStored(path, () => counterValue(shown))) }),
+    isDeleted: !shown.some(({ kind }) => kind === 'live'),
     dots: entries.map((entry) => differingDot(subject, path, entry, budget)),
   };
 }
 
 function differingDot(subject: Subject, path: Path, entry: Entry, budget: ValueBudget): DifferingDot {
   const { kind, body } = entry;
-  const showsValue = kind === 'live' && !path.startsWith(SYSTEM);
+  const showsValue = kind === 'live' && !path.startsWith(SYSTEM) && !isMarkPath(path);
   return {
     ...namedDot(subject, entry),
     kind: kind === 'live' ? 'value' : body.length > 0 ? 'mark' : 'ghost',

@@ -6,10 +6,13 @@
  *                           ✓ "red"   kitchen   concurrent with 1 other write, and its timestamp is the latest, by 3.2 s
  *                           · "blue"  cellar    concurrent with the winner, and its timestamp is 3.2 s earlier
  *
+ * It also lists the marks of a row's deletes, and the values that they hide (deleted-rows.ts).
+ *
  * Results are paged, because a set of a million elements has a million records. Each page is limited in records and in
  * bytes. Of a record with very many dots, only the first are listed.
  */
 import { isDeadlinePath } from '../../../crdts/deadlines/deadline-path.ts';
+import { isMarkPath } from '../../../crdts/deletes/mark-path.ts';
 import { dotCountOf } from '../../../crdts/causality/clock.ts';
 import { endOf } from '../../../crdts/deadlines/deadline.ts';
 import { type Dot, formatActor, formatDot } from '../../../crdts/causality/dot.ts';
@@ -23,6 +26,7 @@ import { wallMsOf } from '../../../crdts/causality/timestamp.ts';
 import type { Value } from '../../../crdts/encoding/value.ts';
 import { isMark } from '../sync/tombstones/reset-tombstones.ts';
 import type { ExplainOptions, ExplainedDot, ExplainedRecord, Explanation } from './reports.ts';
+import { hiddenOutcomes, MARK_RULE, markOutcomes, uncovered } from './deleted-rows.ts';
 import { type DotOutcome, outcomesOf, marksOf, RULES } from './outcome.ts';
 import {
   DOT_BYTES,
@@ -110,17 +114,21 @@ function explainStock(subject: Subject, map: Path, budget: ValueBudget): Explain
 export function explainRecord(subject: Subject, path: Path, row: StoredRecord, budget: ValueBudget): ExplainedRecord {
   const { engine, journal, nowMs } = subject;
   const { type } = parsePath(path);
-  const expires = isLedgerPath(path) ? 0 : endOf(subject.deadlineAt(path), row.entries);
+  const shown = uncovered(engine, path, row.entries);
+  const expires = isLedgerPath(path) ? 0 : endOf(subject.deadlineAt(path), shown);
   // A value that ends with its key is explained like one with a time to live of its own.
   const entries =
-    expires === expiryOf(row.entries)
-      ? row.entries
-      : row.entries.map((entry) => (entry.kind === 'live' ? { ...entry, expires } : entry));
+    expires === expiryOf(shown) ? shown : shown.map((entry) => (entry.kind === 'live' ? { ...entry, expires } : entry));
   const value = isExpired(entries, nowMs) ? undefined : valueOf(type, entries, nowMs);
   const causalContext = engine.causalContextOf(row, path);
   budget.read(row);
   const lostDeletes = subject.lostDeletes?.of(path, entries) ?? [];
-  const all = outcomesOf(type, [...entries, ...lostDeletes], nowMs, (actor) => writerOf(subject, actor));
+  const all = isMarkPath(path)
+    ? markOutcomes(subject, path, row.entries)
+    : [
+        ...outcomesOf(type, [...entries, ...lostDeletes], nowMs, (actor) => writerOf(subject, actor)),
+        ...hiddenOutcomes(subject, path, row.entries),
+      ];
   const listed = budget.first(all, DOT_BYTES + MEMBER_BYTES * subject.members.length);
   // The reset tombstones of a record share one limit on the chains that they list.
   const chainsMax = Math.ceil(DOTS_MAX / listed.filter(({ entry }) => isMark(entry)).length);
@@ -128,7 +136,7 @@ export function explainRecord(subject: Subject, path: Path, row: StoredRecord, b
     ...placeOf(path),
     isPresent: value !== undefined,
     ...(value !== undefined && { value }),
-    rule: isDeadlinePath(path) ? DEADLINE_RULE : RULES[type],
+    rule: isDeadlinePath(path) ? DEADLINE_RULE : isMarkPath(path) ? MARK_RULE : RULES[type],
     ...(expires !== 0 && { expiresMs: expires }),
     dots: listed.map((explained) => explainDot(subject, type, explained, budget, chainsMax)),
     ...(listed.length < all.length && { dotCount: all.length }),
@@ -163,8 +171,9 @@ function explainDot(
   const expires = expiryOf([entry]);
   return {
     ...namedDot(subject, entry),
-    kind: kind === 'live' ? 'value' : isMark(entry) ? 'mark' : 'ghost',
+    kind: kind === 'live' && outcome !== 'remembered' ? 'value' : isMark(entry) ? 'mark' : 'ghost',
     ...(kind === 'live' &&
+      outcome !== 'remembered' &&
       budget.value(body.length, () => (sum === undefined ? payloadOf(type, entry) : plainNumber(sum)))),
     ...(kind === 'live' && type === 'counter' && totalsOf(entry)),
     ...(isMark(entry) && seenBy(subject, entry, budget, chainsMax)),

@@ -23,6 +23,7 @@ import type { Value } from '../../../crdts/encoding/value.ts';
 import { unreachable } from '../protocol/unreachable.ts';
 import type { FindOptions, Findable, Found, FoundRecord } from './reports.ts';
 import { bytesOf, contentsOf } from './contents.ts';
+import { uncovered } from './deleted-rows.ts';
 import { payloadOf } from './explain.ts';
 import {
   invalidCursor,
@@ -95,10 +96,11 @@ function corruptAt(path: Path): FoundRecord {
 function foundIn(
   subject: Subject,
   path: Path,
-  row: StoredRecord,
+  stored: StoredRecord,
   { what, bytes: least = BYTES_DEFAULT }: FindOptions,
   budget: ValueBudget,
 ): FoundRecord | null {
+  const row = { entries: uncovered(subject.engine, path, stored.entries), causalContext: null };
   const bytes = bytesOf(path, row);
   const stock = stockRecordAt(path);
   if (stock !== null) {
@@ -175,7 +177,10 @@ function* findExpiring(subject: Subject, options: FindOptions): Generator<void, 
       scanned++;
       for (const [, row] of rowsOrGaps(engine, path, `${path}\0`)) {
         if (row === null) items.push({ ...corruptAt(path), expiresMs: expires });
-        else if (expiryOf(row.entries) === expires && (isDeadlinePath(path) || isPresent(path, row.entries, nowMs)))
+        else if (
+          expiryOf(row.entries) === expires &&
+          (isDeadlinePath(path) || isPresent(path, uncovered(engine, path, row.entries), nowMs))
+        )
           items.push({ ...placeOf(path), bytes: bytesOf(path, row), expiresMs: expires });
       }
     }

@@ -4,7 +4,7 @@
  * A record holds only current values, so earlier ones are otherwise lost. The journal is opt-in, local and never
  * replicated. It is limited in entries and bytes, and evicts the oldest entries first. An entry is written in the same
  * batch as the change, so it never describes a change that did not become durable. The journal skips rewrites of the
- * same value, counter additions and system records.
+ * same value, counter additions, system records and the marks of deletes. A deleted row keeps its values until its purge.
  *
  *     j number → entry       numbers are 1, 2, 3 …, without gaps
  *     j        → when the journal was started (wall clock, ms)
@@ -14,6 +14,7 @@
  */
 import { Reader, toByteString, Writer } from '../../../crdts/encoding/bytes.ts';
 import type { Actor, Dot } from '../../../crdts/causality/dot.ts';
+import { isMarkPath } from '../../../crdts/deletes/mark-path.ts';
 import { type Engine, keyOfNumber, numberOfKey } from '../../../crdts/engine/engine.ts';
 import { parsePath, type Path, SYSTEM } from '../../../crdts/encoding/path.ts';
 import {
@@ -112,7 +113,7 @@ export class Journal {
 
   /** Records the change of `path` from `before` to `after`. Call it in the batch that makes the change. */
   note(path: Path, before: StoredRecord, after: StoredRecord, nowMs: number): void {
-    if (this.#bounds === null || path.startsWith(SYSTEM)) return;
+    if (this.#bounds === null || path.startsWith(SYSTEM) || isMarkPath(path)) return;
     const left = new Set(after.entries);
     const gone = before.entries.filter((entry) => entry.kind === 'live' && !left.has(entry));
     if (gone.length === 0) return;

@@ -44,6 +44,7 @@ import type {
   WholeOptions,
 } from './reports.ts';
 import { contentsOf } from './contents.ts';
+import { uncovered } from './deleted-rows.ts';
 import { LIMIT_DEFAULT, nameOfCorrupt, prefixOf } from './place.ts';
 import { readableRows } from './readable.ts';
 import { plainNumber, valueOf } from './reading.ts';
@@ -402,7 +403,7 @@ export function* wholeKeys(engine: Engine, start: Path, end: Path, nowMs: number
     if (passed === undefined || !path.startsWith(passed.place))
       passed = { place: keyPrefixOf(path), present: [], latest: undefined, recordCount: 0 };
     passed.recordCount++;
-    const shown = engine.marks.coverAt(path)?.show(path, entries) ?? entries;
+    const shown = uncovered(engine, path, entries);
     if (isPresent(path, shown, nowMs)) passed.present.push(path);
     for (const entry of entries)
       if (passed.latest === undefined || (entry.time > passed.latest.entry.time && !isUpkeep(path, entry)))

@@ -46,7 +46,7 @@ export function* rowsOrGaps(
       for (const [path, row] of engine.records(start, end, reverse)) {
         if (reverse) end = path;
         else start = `${path}\0`;
-        yield [path, isLegible(path, row) ? row : null];
+        yield [path, isLegible(path, row) && isCoverLegible(engine, path) ? row : null];
       }
       return;
     } catch (error) {
@@ -60,6 +60,17 @@ export function* rowsOrGaps(
     if (reverse) end = gap.start;
     else start = gap.end;
     if (start >= end) return;
+  }
+}
+
+/** Without the marks of its key, nobody can tell whether a record is deleted. */
+function isCoverLegible({ marks }: Engine, path: Path): boolean {
+  try {
+    marks.coverAt(path);
+    return true;
+  } catch (error) {
+    if (isCorruptionError(error)) return false;
+    throw error;
   }
 }
 

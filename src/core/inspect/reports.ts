@@ -58,8 +58,11 @@ export type Outcome =
   | 'counts'
   /** The record's time to live has elapsed. */
   | 'expired'
+  /** The delete of a row hides the value. It stays stored until the row is restored or purged. */
+  | 'hidden'
   /**
    * A tombstone, kept until every member has it. A reset tombstone also subtracts from the remaining counter chains.
+   * The mark of a row's delete, in the field `~d`, has this outcome too.
    */
   | 'remembered';
 

@@ -113,7 +113,7 @@ const EXPLANATION = object(
             ),
             'seenCount?': { ...COUNT, description: 'The number of chains, if `seen` lists only the first.' },
             'expiresMs?': TIME,
-            outcome: oneOf('wins', 'loses', 'counts', 'expired', 'remembered'),
+            outcome: oneOf('wins', 'loses', 'counts', 'expired', 'hidden', 'remembered'),
             why: SENTENCE,
             holders: MEMBERS,
             missing: MEMBERS,
