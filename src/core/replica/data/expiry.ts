@@ -9,7 +9,8 @@
  */
 import { type Edit, isCorruptionError } from '../../../../crdts/engine/engine.ts';
 import { type Path, SYSTEM } from '../../../../crdts/encoding/path.ts';
-import { isExpired } from '../../../../crdts/records/record.ts';
+import { isExpired, namesOf } from '../../../../crdts/records/record.ts';
+import { replaceChunks } from '../../../../crdts/types/chunks.ts';
 import { removeRecord } from '../../../../crdts/types/register.ts';
 import { OPERATIONS } from '../../cluster/grants.ts';
 import { REVOKED } from '../../cluster/revocations.ts';
@@ -58,9 +59,15 @@ export class Expiry {
     if (paths.length === 0) return;
     if (!isAgreed) return this.#core.count('expiry: put off, clocks disagree');
     const expired = paths.filter((path) => this.#isMine(path) && this.#isOver(path, now.wallMs));
-    const edits = expired.filter((path) => !retain(path)).map(removeRecord);
+    const edits = expired.filter((path) => !retain(path)).map((path) => this.#removalOf(path));
     if (edits.length > 0) write(edits);
     if (turns !== null && edits.length > 0) this.#core.count('expiry: records removed');
+  }
+
+  /** A plain removal spares the values of a deleted row, so every sweep would find them again. */
+  #removalOf(path: Path): Edit {
+    const { engine } = this.#core;
+    return engine.marks.has(path) ? replaceChunks(path, namesOf(engine.read(path).entries)) : removeRecord(path);
   }
 
   #next(dueMs: number): Path[] {
@@ -91,6 +98,8 @@ export class Expiry {
   #isOver(path: Path, wallMs: number): boolean {
     if (this.#parts.isLeftAlone(path)) return false;
     try {
+      // The write would throw for a corrupt mark.
+      this.#core.engine.marks.coverAt(path);
       return isExpired(this.#core.engine.read(path).entries, wallMs);
     } catch (error) {
       if (isCorruptionError(error)) return false;
