@@ -17,6 +17,8 @@
  */
 import { copyFilter } from '../../../../crdts/deadlines/deadline.ts';
 import { isDeadlinePath } from '../../../../crdts/deadlines/deadline-path.ts';
+import { type Cover, coverOf } from '../../../../crdts/deletes/cover.ts';
+import { isMarkPath } from '../../../../crdts/deletes/mark-path.ts';
 import { Clock } from '../../../../crdts/causality/clock.ts';
 import { documentOf, isMarker } from '../../../../crdts/documents/chunk-path.ts';
 import { HearsayError, hasCode } from '../../../../crdts/errors/error.ts';
@@ -154,7 +156,7 @@ export const coversSpace = ({ spaces }: BackupHeader, space: string): boolean =>
 interface Snapshot {
   /** The backup that was replayed last. */
   readonly backup: KeptBackup;
-  /** The records that have a live entry, without most of their values. */
+  /** The records that have a live entry, without most of their values, and without those of deleted rows. */
   readonly records: ReadonlyMap<Path, readonly Entry[]>;
   /** The keys that an undelete could bring back from this backup. */
   readonly keys: readonly Traced[];
@@ -173,8 +175,10 @@ async function* replayChain(directory: BackupDirectory, chain: Chain, search: Se
     try {
       await replay.apply(file.path);
       if (!replay.isReliable) continue;
-      if (contents === undefined || replay.isChanged)
-        contents = { records: new Map(replay.records), ...(await keysOf(replay.records, search)) };
+      if (contents === undefined || replay.isChanged) {
+        const records = await uncoveredIn(replay.records);
+        contents = { records, ...(await keysOf(records, search)) };
+      }
       replay.isChanged = false;
       yield { backup: file.backup, ...contents };
     } catch (error) {
@@ -284,9 +288,9 @@ class Replay {
     // A delete leaves the ledger of a stock as it is.
     if (isLedgerPath(path)) return;
     this.isChanged = true;
-    // A counter needs its totals, a row its id and a toggle one byte. Other values would only take memory.
-    const isCounter = typeOf(path) === 'counter';
-    const bytesMax = isCounter ? Infinity : path === idPathOf(keyPrefixOf(path)) ? PATH_BYTES_MAX : 1;
+    // A counter needs its totals, a mark its dots, a row its id and a toggle one byte. Other values would only take memory.
+    const isNeeded = typeOf(path) === 'counter' || isMarkPath(path);
+    const bytesMax = isNeeded ? Infinity : path === idPathOf(keyPrefixOf(path)) ? PATH_BYTES_MAX : 1;
     const light = entries.map((entry) => ({
       ...entry,
       body: entry.body.length <= bytesMax ? Uint8Array.from(entry.body) : NULL,
@@ -300,6 +304,22 @@ class Replay {
 }
 
 const sumsOf = (header: BackupHeader | undefined): SpaceSums => new SpaceSums(sha256, header?.spaces?.sums);
+
+/** Returns a copy of the records without what the deletes of rows cover. */
+async function uncoveredIn(stored: Snapshot['records']): Promise<Snapshot['records']> {
+  const read = (path: Path): readonly Entry[] => stored.get(path) ?? [];
+  const covers = new Map<Path, Cover | undefined>();
+  const records = new Map<Path, readonly Entry[]>();
+  let count = 0;
+  for (const [path, entries] of stored) {
+    if (++count % TURN_RECORDS === 0) await nextTurn();
+    const key = keyPrefixOf(path);
+    if (!covers.has(key)) covers.set(key, coverOf(read, key));
+    const shown = covers.get(key)?.show(path, entries) ?? entries;
+    if (ofKind(shown, 'live').length > 0) records.set(path, shown);
+  }
+  return records;
+}
 
 /** Returns the keys that an undelete could bring back, and the stocks of their rows. */
 async function keysOf(records: Snapshot['records'], { withParts }: Search): Promise<Pick<Snapshot, 'keys' | 'stocks'>> {

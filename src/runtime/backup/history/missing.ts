@@ -11,6 +11,7 @@
  */
 import { toByteString } from '../../../../crdts/encoding/bytes.ts';
 import { isNewer } from '../../../../crdts/deadlines/deadline.ts';
+import { storedOf } from '../../../../crdts/deletes/cover.ts';
 import { documentOf, markerPath } from '../../../../crdts/documents/chunk-path.ts';
 import type { Edit, Engine } from '../../../../crdts/engine/engine.ts';
 import { isPresent } from '../../../../crdts/handles/host.ts';
@@ -23,7 +24,7 @@ import { stockRecordAt } from '../../../../crdts/stocks/stock-path.ts';
 import { replaceChunks } from '../../../../crdts/types/chunks.ts';
 import { REFUSED_OFFSET, type Span, spansOf } from '../../../../crdts/types/counter-undo.ts';
 import { counterValue } from '../../../../crdts/types/counter.ts';
-import { registerValue, rivals } from '../../../../crdts/types/register.ts';
+import { overwrite, registerValue, rivals } from '../../../../crdts/types/register.ts';
 import { turnOff } from '../../../../crdts/types/toggle.ts';
 import { PendingRemovals } from '../../../core/replica/data/pending-removals.ts';
 import { compensatingValueIn } from '../../../core/replica/rules/compensation/compensation-notes.ts';
@@ -31,7 +32,7 @@ import type { RecordReader } from '../../files/stored-contents.ts';
 
 type Read = RecordReader['entries'];
 
-/** Reads whole records, and hides what a large delete has yet to remove. Use it within one turn. */
+/** Reads whole records, and hides deleted rows and what a large delete has yet to remove. Use it within one turn. */
 export function recordsOf(
   engine: Engine,
   removed: Pick<PendingRemovals, 'seen'> = new PendingRemovals(engine),
@@ -174,6 +175,9 @@ export function editsFor(path: Path, before: readonly Entry[], live: RecordReade
   const values = rivals(before, 0).slice(0, type === 'register' ? undefined : 1);
   // The record lives as long as its longest-lived dot, which need not be among these.
   const expires = expiryOf(before);
+  // The newest `id` decides which deletes a later restore undoes, and a restored value would lose to a covered one.
+  if (path === idPathOf(keyPrefixOf(path)) && ofKind(storedOf(now), 'live').length > 0)
+    return [overwrite(path, values[0]!.body, expires), ...purgeEndOf(path, live)];
   const edits = values.map((entry, at) => (at === 0 ? restoreValue : restoreRival)(path, { ...entry, expires }));
   return [...edits, ...purgeEndOf(path, live)];
 }

@@ -1,5 +1,6 @@
 /**
- * Brings back what a backup has under a prefix and a space lacks now. missing.ts decides what that is.
+ * Brings back what a backup has under a prefix and a space lacks now. missing.ts decides what that is. A row that is
+ * still in the trash returns from there (trashed-rows.ts).
  *
  * A key is examined and written in one turn and one batch, so it is whole or still missing after an interruption. A key
  * that is too large for that, or has a file, gets a *mark* until it is complete. It counts as missing while it has the
@@ -29,6 +30,7 @@ import { turnOn } from '../../../../crdts/types/toggle.ts';
 import { descriptionIn, type FileDescription } from '../../../core/protocol/files.ts';
 import { MOVE_NOTES } from '../../../core/replica/data/expiry.ts';
 import { isFileItem } from '../../../core/replica/data/exported-item.ts';
+import { slicesOf } from '../../../core/schema/deleting.ts';
 import { hashOf } from '../../files/records.ts';
 import { type RecordReader, storedContents } from '../../files/stored-contents.ts';
 import { nextTurn } from '../../node/turns.ts';
@@ -39,6 +41,7 @@ import {
   editsFor,
   isCountedAgain,
   hasData,
+  idPathOf,
   isRetyped,
   isSummed,
   kindOf,
@@ -46,6 +49,7 @@ import {
   recordsOf,
   wasDeleted,
 } from './missing.ts';
+import { unmarkingsOf } from './trashed-rows.ts';
 import type { BackupDirectory } from './backup-directory.ts';
 
 /** A batch ends with the record that reaches one of these. A restored value takes two events. */
@@ -163,7 +167,7 @@ type Row = readonly [Path, readonly Entry[]];
 /** A key that is being restored. */
 interface Current {
   readonly key: Path;
-  readonly state: 'missing' | 'exists' | 'leftover' | 'expiring';
+  readonly state: 'missing' | 'exists' | 'skipped' | 'expiring';
   isMarked: boolean;
 }
 
@@ -176,6 +180,8 @@ export class Undelete {
   readonly #expiring = new KeyTally();
   readonly #kept = new KeyTally();
   readonly #withoutContents = new KeyTally();
+  /** The keys that have returned from the trash. They are counted already. */
+  readonly #returned = new Set<Path>();
   #files = 0;
   #current: Current | undefined;
 
@@ -263,9 +269,12 @@ export class Undelete {
     };
     for (const [path, entries] of rows) {
       const key = keyPrefixOf(path);
-      if (this.#current?.key !== key) finish();
+      if (this.#current?.key !== key) {
+        finish();
+        this.#takeFromTrash(key);
+      }
       const current = (this.#current ??= this.#examine(path, live));
-      const own = current.state === 'leftover' ? [] : editsFor(path, entries, live, current.state === 'missing');
+      const own = current.state === 'skipped' ? [] : editsFor(path, entries, live, current.state === 'missing');
       if (own.length === 0) continue;
       if (current.state === 'expiring' || (current.state === 'exists' && !withParts)) this.#kept.add(key);
       else if (this.#keepsNewAmount(path, current, live)) this.#recounted.add(key);
@@ -278,12 +287,24 @@ export class Undelete {
         edits.push(...own);
         if (isSummed(path, this.#source, live)) this.#summed.add(key);
         if (hasDeadline(live, key) && !hasDeadline(this.#source, key)) this.#expiring.add(key);
-        this.#restored.add(key);
+        if (!this.#returned.has(key)) this.#restored.add(key);
       }
     }
     if (this.#current !== undefined && next?.startsWith(this.#current.key)) mark(this.#current);
     else finish();
     await this.#write(edits);
+  }
+
+  #takeFromTrash(key: Path): void {
+    const { target, isDryRun } = this.#parts;
+    if (this.#returned.has(key)) return;
+    const edits = unmarkingsOf(target.node.subject().engine, key, this.#source.entries(idPathOf(key)));
+    for (const each of edits.map(({ path }) => keyPrefixOf(path))) {
+      if (!this.#returned.has(each)) this.#restored.add(each);
+      this.#returned.add(each);
+    }
+    // The write that ends the undelete is durable only after these.
+    if (edits.length > 0 && !isDryRun) for (const slice of slicesOf(edits)) void target.node.write(slice);
   }
 
   #keepsNewAmount(path: Path, { key, state }: Current, live: RecordReader): boolean {
@@ -297,9 +318,11 @@ export class Undelete {
 
   #examine(path: Path, live: RecordReader): Current {
     const key = keyPrefixOf(path);
+    const { withParts, isDryRun } = this.#parts;
+    if (this.#returned.has(key) && (isDryRun || !withParts)) return { key, state: 'skipped', isMarked: false };
     if (isMarked(live, key, this.#parts.backup)) return { key, state: 'missing', isMarked: true };
     if (kindOf(key, (each) => this.#source.entries(each)) === 'leftover')
-      return { key, state: 'leftover', isMarked: false };
+      return { key, state: 'skipped', isMarked: false };
     // With its deadline, the old data would end what the key has now. Without it, the old data would stay for ever.
     if (hasDeadline(this.#source, key) && hasData(live, key)) return { key, state: 'expiring', isMarked: false };
     return { key, state: wasDeleted(path, this.#source, live) ? 'missing' : 'exists', isMarked: false };
