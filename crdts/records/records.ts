@@ -57,6 +57,8 @@ export interface Edit {
   readonly isOwnOnly?: true;
   /** If the edit replaces only specific dots, their names (`namesOf`). This lets another tab reproduce the edit. */
   readonly replaces?: ReadonlySet<string>;
+  /** For the mark of a delete that hides only one record of its key: that record (src/core/replica/data/mark-writes.ts). */
+  readonly hides?: Path;
   /** On a leaf: earlier events of this device. If one is refused or withheld, the edit's whole batch is refused. */
   readonly dependsOn?: readonly Dot[];
   /** These tell another tab that the edit is an `addValue` or a `writeTombstone` (types/register.ts). */

@@ -15,7 +15,6 @@ import { addToCounter, chainOf } from '../../../crdts/types/counter.ts';
 import { addValue, overwrite, writeTombstone } from '../../../crdts/types/register.ts';
 import { isMarkPath } from '../../../crdts/deletes/mark-path.ts';
 import { withRenamedDots } from '../../../crdts/deletes/mark.ts';
-import { isProvisional } from '../../../crdts/causality/provisional.ts';
 import type { Clock } from '../../../crdts/causality/clock.ts';
 
 /** The fields of an edit that travel unchanged. They must survive JSON (rescue.ts). Earlier releases ignore them. */
@@ -61,10 +60,9 @@ export function withReplaced(intent: Intent, otherOf: (dot: Dot) => Dot | undefi
   // The mark of a delete lists the dots that it has seen.
   const rename = (dots: Clock): void =>
     dots.clone().forEach((actor, from, to) => {
-      for (let n = from; n <= to && isProvisional({ actor, n }); n++) {
+      for (let n = from; n <= to; n++) {
         const other = otherOf({ actor, n });
-        if (other === undefined) continue;
-        dots.add(other.actor, other.n);
+        if (other !== undefined) dots.add(other.actor, other.n);
       }
     });
   return { ...intent, replaces, body: withRenamedDots(intent.body, rename) };

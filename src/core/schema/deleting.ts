@@ -142,8 +142,9 @@ export function editsOfDelete<R extends Referrer>(
   }
   for (const { key: name, referrer, parentKey } of cascade.cleared()) {
     const key = keyPrefix(name);
-    const seen = shownDotsAt(key + TYPE_BYTES.map + suffixOfReference(referrer));
-    edits.push(...addMark(key, { ...below, parent: keyPrefix(parentKey), seen, totals: [] }));
+    const hides = key + TYPE_BYTES.map + suffixOfReference(referrer);
+    const mark = { ...below, parent: keyPrefix(parentKey), seen: shownDotsAt(hides), totals: [] };
+    edits.push(...addMark(key, mark).map((edit) => ({ ...edit, hides })));
   }
   return edits;
 }
@@ -191,7 +192,11 @@ export function editsOfRestore(source: DeleteSource, key: Path, deletions: reado
 }
 
 /** Returns the other deletions of a delete, each after that of its parent. */
-function deletionsBelow(source: DeleteSource, root: Path, id: string): (readonly [Path, Deletion])[] {
+export function deletionsBelow(
+  source: Pick<DeleteSource, 'entries' | 'markedBy'>,
+  root: Path,
+  id: string,
+): (readonly [Path, Deletion])[] {
   const byParent = new Map<Path, (readonly [Path, Deletion])[]>();
   for (const key of new Set(source.markedBy(id))) {
     const cover = coverIn(source, key);

@@ -31,7 +31,10 @@ export function fittedToMarks(engine: Engine, edit: Edit, first: number, isLeaf:
     const rename = (dots: Clock): void => {
       const guessed = [...dots.actors()].filter((actor) => isGuessed(actor, dots.max(actor)));
       for (const actor of guessed) dots.remove(actor, actor === dot.actor ? first : 1, dots.max(actor));
-      if (guessed.length > 0 && first < dot.n) dots.add(dot.actor, first, dot.n - 1);
+      if (guessed.length === 0 || first === dot.n) return;
+      if (edit.hides === undefined) return void dots.add(dot.actor, first, dot.n - 1);
+      for (const { actor, n } of engine.read(edit.hides).entries)
+        if (actor === dot.actor && n >= first) dots.add(actor, n);
     };
     return {
       ...decision,
