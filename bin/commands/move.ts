@@ -63,12 +63,12 @@ const REASONS: Readonly<Record<LeftRecord['reason'], string>> = {
 };
 
 async function report(result: MoveResult, { prefix, to, keepPrefix }: MoveOptions): Promise<void> {
-  const { moved, files, left, leftCount, isStillWritten } = result;
+  const { moved, files, left, leftCount, trashed = 0, isStillWritten } = result;
   const among = files === 0 ? '' : `, including ${counted(files, 'file')},`;
   const how = keepPrefix ? 'The keys are unchanged.' : `The keys no longer begin with ${jsonText(prefix)}.`;
   if (moved > 0) await print(`Moved ${counted(moved, 'record')}${among} to the space ${jsonText(to)}. ${how}`);
   else await print(`Nothing was moved from ${jsonText(prefix)}.`);
-  if (moved + leftCount === 0) warnOfWildcards(prefix, 'hearsay spaces move --prefix');
+  if (moved + leftCount + trashed === 0) warnOfWildcards(prefix, 'hearsay spaces move --prefix');
   if (leftCount > 0) note(`Still in the default space: ${counted(leftCount, 'record')}.`);
   for (const { key, fields = [], type, reason } of left)
     note(`  ${[key, ...fields].map(jsonText).join(' ')} (${type}): ${REASONS[reason]}`);
@@ -79,6 +79,10 @@ async function report(result: MoveResult, { prefix, to, keepPrefix }: MoveOption
     );
   if (left.some(({ reason }) => reason === 'unvalidated-delete'))
     note('To delete those records in the space too, repeat with --prefer source. --prefer target keeps them.');
+  if (trashed > 0)
+    note(
+      `The default space keeps ${counted(trashed, 'deleted row')} in its trash. To move one, restore it there and repeat this command.`,
+    );
   if (isStillWritten) note(`Writes are still arriving under ${jsonText(prefix)}. Switch their writers to the space.`);
   note(
     'Later writes and deletes under the prefix, such as those of offline devices, stay in the default space. Repeat this command within 30 days to move them.',

@@ -34,6 +34,8 @@ export interface MoveResult {
   /** The first 100 records that are still in the default space. */
   readonly left: readonly LeftRecord[];
   readonly leftCount: number;
+  /** The deleted rows that stay in the default space's trash. Restore one there, and repeat the move. Omitted if 0. */
+  readonly trashed?: number;
   /** True if the last pass still found new writes under the prefix. */
   readonly isStillWritten: boolean;
 }
@@ -49,17 +51,19 @@ export async function runMove(
   let [moved, files] = [0, 0];
   for (let pass = 1; ; pass++) {
     const left: LeftRecord[] = [];
-    let [leftCount, isStillWritten] = [0, false];
+    let [leftCount, trashed, isStillWritten] = [0, 0, false];
     for (let after: string | null | undefined; after !== null; ) {
       const done: MoveStep = await step(after);
       moved += done.moved;
       files += done.files;
       leftCount += done.left.length;
+      trashed += done.trashed ?? 0;
       left.push(...done.left.slice(0, LEFT_MAX - left.length));
       isStillWritten ||= done.moved > 0 || done.left.some(({ reason }) => reason === 'changed');
       onProgress?.({ moved, files });
       after = done.next;
     }
-    if (!isStillWritten || pass === PASSES_MAX) return { moved, files, left, leftCount, isStillWritten };
+    if (!isStillWritten || pass === PASSES_MAX)
+      return { moved, files, left, leftCount, ...(trashed > 0 && { trashed }), isStillWritten };
   }
 }

@@ -9,9 +9,12 @@
  * - its own tombstones, except those of a move. Another member's may be those of a move by a release that does not mark them;
  * - the dots that turn a remove-wins flag or element off.
  *
+ * The delete of a row needs no note, because its mark stays (deleted-rows.ts).
+ *
  * The paths and values are stored and replicated, so they must not change.
  */
 import { createHash } from 'node:crypto';
+import { isMarkPath } from '../../../crdts/deletes/mark-path.ts';
 import type { Edit } from '../../../crdts/engine/engine.ts';
 import { endOfPrefix, type Path, typeOf } from '../../../crdts/encoding/path.ts';
 import { isDotName } from '../../../crdts/records/deleted-names.ts';
@@ -146,7 +149,7 @@ export function noteLateDeletes({ engine, identity, changeListeners }: Replica, 
 
   changeListeners.add((path, before, after) => {
     if (path.startsWith(REGISTERED)) registered = undefined;
-    if (registered?.size === 0) return;
+    if (registered?.size === 0 || isMarkPath(path)) return;
     // The replica is in the middle of a change. The notes still join its batch, before a sweep can prune the tombstones.
     if (changed.size === 0) queueMicrotask(write);
     changed.add(path);

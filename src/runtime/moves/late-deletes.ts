@@ -9,7 +9,7 @@
  */
 import type { Edit } from '../../../crdts/engine/engine.ts';
 import { type Path, typeOf } from '../../../crdts/encoding/path.ts';
-import { expiryOf, hasLiveEntry, ofKind } from '../../../crdts/records/record.ts';
+import { type Entry, expiryOf, hasLiveEntry, ofKind } from '../../../crdts/records/record.ts';
 import { greatest } from '../../../crdts/types/chains.ts';
 import { addToCounter, counterValue, markOf, readMark, resetCounter } from '../../../crdts/types/counter.ts';
 import { additionsOf } from '../../../crdts/types/counter-additions.ts';
@@ -44,12 +44,17 @@ export function planDelete(late: LateDelete, source: Read, target: Read, nowMs: 
     if (off.length === 0 || state === stateOf(off) || !isOn(current, nowMs)) return [];
     return removal(turnOffPermanently(targetPath), stateOf(off));
   }
-  const receiptTime = Math.max(...stored.map((entry) => entry.time));
-  const isUntouched = state === stateOf(current) && current.every((entry) => entry.time <= receiptTime);
+  const isUntouched = isUntouchedCopy(current, receipt, stored);
   // A receipt gets an expiry time of its own once the move has deleted the record. Until then, any delete is of that value.
   const isUnfinished = expiryOf(stored) === expiryOf(current);
   if (current.length === 0 || !isUntouched || time < movedTime || (kind === 'plain' && !isUnfinished)) return [];
   return removal(removeRecord(targetPath), stateOf([]));
+}
+
+/** Whether the target's values are still those that the move wrote. `stored` is the record of the receipt. */
+export function isUntouchedCopy(values: readonly Entry[], [, state]: Receipt, stored: readonly Entry[]): boolean {
+  const receiptTime = Math.max(...stored.map((entry) => entry.time));
+  return state === stateOf(values) && values.every((entry) => entry.time <= receiptTime);
 }
 
 function planReset({ note, targetPath }: LateDelete, receiptPath: Path, target: Read): Edit[] | null {

@@ -10,10 +10,13 @@
  * not seen is concurrent with the delete, and survives for a later move.
  *
  * The stocks of a step move before its other records (stocks.ts). After the last record, further steps carry the deletes that
- * have arrived since an earlier move (late-deletes.ts).
+ * have arrived since an earlier move (late-deletes.ts). Deleted rows stay in the source, and a step carries the late deletes of
+ * its rows before all else (deleted-rows.ts).
  */
 import { randomUUID } from 'node:crypto';
 import type { Dot } from '../../../crdts/causality/dot.ts';
+import { ROW_ID } from '../../../crdts/deletes/cover.ts';
+import { isMarkPath } from '../../../crdts/deletes/mark-path.ts';
 import type { Engine } from '../../../crdts/engine/engine.ts';
 import { copyFilter } from '../../../crdts/deadlines/deadline.ts';
 import { isDeadlinePath } from '../../../crdts/deadlines/deadline-path.ts';
@@ -33,6 +36,7 @@ import { registerConflicts, registerValue, removeRecord, setRegister } from '../
 import { descriptionIn, descriptionsAmong, type FileDescription } from '../../core/protocol/files.ts';
 import { MOVE_NOTES } from '../../core/replica/data/expiry.ts';
 import { PendingRemovals } from '../../core/replica/data/pending-removals.ts';
+import { slicesOf } from '../../core/schema/deleting.ts';
 import type { WaitOptions } from '../../platform/system/waiters.ts';
 import { type Contents, type RecordReader, storedContents } from '../files/stored-contents.ts';
 import type { Node } from '../node/node.ts';
@@ -40,6 +44,7 @@ import type { ReplicatedOptions } from '../node/write.ts';
 import { isFileItem } from '../../core/replica/data/exported-item.ts';
 import { DeadlineMoves } from './deadlines.ts';
 import { type DeleteNote, movedAway, notesUnder, registration } from './delete-notes.ts';
+import { isInTrash, planMarks } from './deleted-rows.ts';
 import { planDelete } from './late-deletes.ts';
 import { type ConflictOptions, dotsOf, expireReceipt, type Plan, planOf, type SourceRecord } from './plan.ts';
 import { type StockHosts, StockMove, withAllShares } from './stocks.ts';
@@ -83,6 +88,8 @@ export interface MoveStep {
   /** How many of them describe files. */
   readonly files: number;
   readonly left: readonly LeftRecord[];
+  /** The deleted rows that stay in the source's trash, without their children. Omitted if 0. */
+  readonly trashed?: number;
   /** Null after the last step. */
   readonly next: string | null;
 }
@@ -115,15 +122,16 @@ export async function moveStep(source: Side, target: Side, options: MoveOptions)
   if (range.start.startsWith(start + DELETES))
     return carryDeletes(source, target, range.start.slice(start.length + DELETES.length), options);
   await source.node.quorum.pull(range, quorum);
-  const { records, next = cursorOf(start + DELETES) } = readStep(engineOf(source), range.start, options);
+  const { records, roots, next = cursorOf(start + DELETES) } = readStep(engineOf(source), range.start, options);
   const [first] = records;
-  if (first === undefined) return { moved: 0, files: 0, left: [], next };
+  if (first === undefined) return { ...(await carryMarks(source, target, roots, options)), files: 0, next };
   if (options.refusesRecords) {
     const reason = 'The members have write rules, but neither rules nor quotas validate the records of a move.';
     throw new HearsayError('WriteRefused', reason, { key: parsePath(first.path).key, reason });
   }
   const registering = registration(start, (path) => source.records.entries(path), Date.now());
   if (registering.length > 0) await source.node.write(registering);
+  const carried = await carryMarks(source, target, roots, options);
   await target.node.quorum.pull(EVERYTHING, quorum);
 
   const deadlines = new DeadlineMoves(options.hosts, (edits) => target.node.write(edits));
@@ -142,11 +150,47 @@ export async function moveStep(source: Side, target: Side, options: MoveOptions)
   const expiries = moved.flatMap((record) => expireReceipt(record, (path) => target.records.entries(path), Date.now()));
   if (expiries.length > 0) await target.node.write(expiries);
   return {
-    moved: moved.length + stockCount,
+    ...carried,
+    moved: carried.moved + moved.length + stockCount,
     files: moved.filter(({ file }) => file !== undefined).length,
-    left: step.left(),
+    left: [...carried.left, ...step.left()],
     next,
   };
+}
+
+/** `roots` are the keys of rows that a user has deleted, and not with their parent. */
+async function carryMarks(
+  source: Side,
+  target: Side,
+  roots: readonly Path[],
+  { prefix, keepsPrefix, prefer, hasRules, timeoutMs, signal }: MoveOptions,
+): Promise<Omit<MoveStep, 'files' | 'next'>> {
+  if (roots.length === 0) return { moved: 0, left: [] };
+  const quorum = { copies: 'quorum', timeoutMs, signal } as const;
+  await target.node.quorum.pull(EVERYTHING, quorum);
+  const start = keysPrefix(prefix);
+  const targetKeyOf = (key: Path) => (key.startsWith(start) ? targetPathOf(key, start, keepsPrefix) : undefined);
+  const sides = { source: engineOf(source), target: engineOf(target), targetKeyOf };
+  const left: LeftRecord[] = [];
+  let [moved, trashed] = [0, 0];
+  for (const key of roots) {
+    if (isInTrash(sides.source, key)) trashed++;
+    for (const deletion of sides.source.marks.coverAt(key)?.deletions ?? []) {
+      const late = deletion.parent === undefined ? planMarks(sides, key, deletion, Date.now()) : undefined;
+      if (late === undefined) continue;
+      if (hasRules && prefer === undefined) {
+        left.push(leftRecordOf(key + ROW_ID, 'unvalidated-delete'));
+        break;
+      }
+      const marks = hasRules && prefer === 'target' ? [] : late.marks;
+      for (const slice of slicesOf(marks)) void target.node.write(slice);
+      while (late.receipts.length > 0) void target.node.write(late.receipts.splice(0, STEP_DOTS));
+      moved += marks.length;
+    }
+  }
+  await target.node.flush();
+  await target.replicated(quorum);
+  return { moved, left, ...(trashed > 0 && { trashed }) };
 }
 
 /** `after` is the end of the path of the first note to read. */
@@ -210,7 +254,7 @@ function leftRecordOf(path: Path, reason: LeftRecord['reason']): LeftRecord {
 
 const engineOf = ({ node }: Side): Engine => node.subject().engine;
 
-/** Hides what a large delete has yet to remove. Use it within one turn. */
+/** Hides deleted rows, and what a large delete has yet to remove. Use it within one turn. */
 function readerOf(engine: Engine): (path: Path) => readonly Entry[] {
   const removed = new PendingRemovals(engine);
   return (path) => removed.seen(path, engine.read(path).entries);
@@ -220,19 +264,23 @@ function readStep(
   engine: Engine,
   from: Path,
   { prefix, keepsPrefix }: MoveOptions,
-): { records: SourceRecord[]; next?: string } {
+): { records: SourceRecord[]; roots: Path[]; next?: string } {
   const [start, removed, nowMs] = [keysPrefix(prefix), new PendingRemovals(engine), Date.now()];
   const records: SourceRecord[] = [];
+  const roots: Path[] = [];
   let [dotCount, bytes, fileBytes] = [0, 0, 0];
   let lastKey: Path = '';
   const isCopied = copyFilter(readerOf(engine), nowMs);
   for (const [path, row] of engine.records(from, endOfPrefix(start))) {
     const load = Math.max(dotCount / STEP_DOTS, bytes / STEP_BYTES, fileBytes / STEP_FILE_BYTES);
-    if (load >= (path.startsWith(lastKey) ? SPLIT_FACTOR : 1)) return { records, next: cursorOf(path) };
+    if (load >= (path.startsWith(lastKey) ? SPLIT_FACTOR : 1)) return { records, roots, next: cursorOf(path) };
     lastKey = keyPrefixOf(path);
     const entries = removed.seen(path, row.entries);
     dotCount += Math.max(1, entries.length);
-    if (!isCopied(path, entries)) continue;
+    if (isMarkPath(path) && engine.marks.coverAt(path)?.deletions.some(({ parent }) => parent === undefined))
+      roots.push(lastKey);
+    // An edit that the delete has not seen stays with its row, for a restore.
+    if (!isCopied(path, entries) || isInTrash(engine, lastKey)) continue;
     const item = parsePath(path);
     const [value, ...others] =
       item.type === 'register' && item.fields.length === 0 ? registerConflicts(entries, nowMs) : [];
@@ -250,7 +298,7 @@ function readStep(
     for (const { body } of entries) bytes += path.length + body.length;
     for (const each of [file, ...losers]) fileBytes += each?.size ?? 0;
   }
-  return { records };
+  return { records, roots };
 }
 
 class Step {
@@ -365,9 +413,8 @@ class Step {
 
   /** Returns the records that it has deleted. */
   async deleteUnchanged(copied: readonly SourceRecord[]): Promise<SourceRecord[]> {
-    const engine = engineOf(this.#source);
-    const isUnchanged = ({ path, entries }: SourceRecord): boolean =>
-      dotsOf(engine.read(path).entries) === dotsOf(entries);
+    const read = readerOf(engineOf(this.#source));
+    const isUnchanged = ({ path, entries }: SourceRecord): boolean => dotsOf(read(path)) === dotsOf(entries);
     for (const record of copied) if (!isUnchanged(record)) this.#left.set(record, 'changed');
     const unchanged = copied.filter((record) => !this.#left.has(record));
     const edits = unchanged.map(({ path }) => movedAway(path));

@@ -50,7 +50,7 @@ export const MOVE_ROUTE: Route = {
     },
     'after?': { ...TEXT, description: 'The `next` value of the previous step.' },
   }),
-  answer: json(object({ moved: COUNT, files: COUNT, left: list(LEFT_RECORD), next: orNull(TEXT) })),
+  answer: json(object({ moved: COUNT, files: COUNT, left: list(LEFT_RECORD), 'trashed?': COUNT, next: orNull(TEXT) })),
   codes: [
     'BatchTooLarge',
     'FileCorrupt',
