@@ -5,6 +5,7 @@ import { AGREEMENT } from './agreement.ts';
 import { APP } from './app.ts';
 import { CONNECTION } from './connection.ts';
 import { DATA } from './data.ts';
+import { DELETES } from './deletes.ts';
 import { gapOf, type Scene } from './feature.ts';
 import { FEED } from './feed.ts';
 import { FILES } from './files.ts';
@@ -42,7 +43,7 @@ export function testFeaturesIn(places: readonly Place[]): void {
     });
     afterAll(tidy);
 
-    for (const feature of FEATURES) {
+    for (const feature of [...FEATURES, ...DELETES]) {
       const gap = gapOf(feature, place);
       test(feature.name.replaceAll(/\[(.*?)\]\(.*?\)/g, '$1') + (gap ? ' (not here)' : ''), async () => {
         const scene = sceneAt(`t${++sceneCount}/`);

@@ -1,9 +1,10 @@
-/** The mirror leaves out what a trash hides, and brings it back with a restore. */
+/** The mirror leaves out deleted rows, also those in the trash of 0.6.0, and brings them back with a restore. */
 import { describe, expect, test } from 'vitest';
 import { z } from 'zod';
 import { collection, defineCollection, ref } from '../../../../src/app/collections/index.ts';
 import { Collections } from '../../../../src/app/mirror/collections.ts';
 import type { MirrorOptions } from '../../../../src/app/mirror/index.ts';
+import type { Store } from '../../../../src/index.ts';
 import { Random } from '../../../../src/testing/kit/random.ts';
 import { SEED } from '../../../support/effort.ts';
 import { startMirror, withPostgres } from '../../../support/servers/mirror.ts';
@@ -28,6 +29,8 @@ function schemaWith(retentionMs: number | undefined) {
 const DAY_MS = 86_400_000;
 const schema = schemaWith(DAY_MS);
 const { projects, tasks, comments, pins } = schema;
+
+const trashAsBefore = (store: Store) => store.map('projects/p').set('~trashed', Date.now());
 
 test('collections without a trash have the signature of earlier releases, so their mirror is not reset', () => {
   const lists = defineCollection('lists', { name: '' });
@@ -58,7 +61,7 @@ describe.skipIf(!hasPostgres)('a trash in a mirror', () => {
     return { store, sql, copy, column };
   }
 
-  test('random deletes, restores, purges and moves give the rows of the app, also with reloads', async () => {
+  test('random deletes, restores, reused ids, purges and moves give the rows of the app, also with reloads', async () => {
     const { store, sql, copy, column } = await start();
     const random = Random.of(SEED);
     const [allProjects, allTasks] = [collection(store, projects), collection(store, tasks)];
@@ -68,10 +71,14 @@ describe.skipIf(!hasPostgres)('a trash in a mirror', () => {
     const trashedIn = (rows: typeof allProjects) => rows.trashed.get().map(({ row }) => row.id);
     const steps = [
       () => allProjects.insert({}),
+      () => allProjects.get('p') ?? allProjects.insert({ id: 'p', title: String(random.chance(0.5)) }),
       () => withAny(shownIn(allProjects), (project) => allTasks.insert({ project })),
       () => withAny(shownIn(allTasks), (task) => collection(store, comments).insert({ task, text: '' })),
       () => withAny(shownIn(allTasks), (task) => collection(store, pins).insert({ task })),
-      () => withAny(shownIn(allProjects), (project) => allTasks.update('t', { project })),
+      () =>
+        withAny(shownIn(allProjects), (project) =>
+          allTasks.get('t') ? allTasks.update('t', { project }) : allTasks.insert({ id: 't', project }),
+        ),
       () => withAny(trashedIn(allTasks as never), (id) => random.chance(0.5) && allTasks.purge(id)),
       ...parents.map((rows) => () => withAny(shownIn(rows), (id) => rows.delete(id))),
       ...parents.map((rows) => () => withAny(trashedIn(rows), (id) => rows.restore(id))),
@@ -93,29 +100,35 @@ describe.skipIf(!hasPostgres)('a trash in a mirror', () => {
     }
   }, 60_000);
 
-  test("a parent without a table hides rows and their problems, and a restore loses the user's columns", async () => {
-    const { store, sql, copy, column } = await start();
-    for (const id of ['repaired', 'unusable']) collection(store, comments).insert({ id, task: 't', text: 'No' });
-    store.map('comments/repaired').set('stars', 'many');
-    store.map('comments/unusable').set('text', 7);
-    const state = async () => {
-      await copy([comments, pins]);
-      return [await column('id', 'comments'), await column('task', 'pins'), await column('key', 'mirror_problems')];
-    };
-    const whole = [['c', 'repaired'], ['t'], ['comments/repaired', 'comments/unusable']];
-    expect(await state()).toEqual(whole);
-    for (const table of ['comments', 'pins'])
-      await sql(`ALTER TABLE hearsay.${table} ADD mine text; UPDATE hearsay.${table} SET mine = '!'`);
-    collection(store, projects).delete('p');
-    expect(await state()).toEqual([[], [null], []]);
-    collection(store, projects).restore('p');
-    expect(await state()).toEqual(whole);
-    expect([await column('mine', 'comments'), await column('mine', 'pins')]).toEqual([[null, null], ['!']]);
-  });
+  test.each([
+    ['is deleted', (store: Store) => collection(store, projects).delete('p')],
+    ['is in the trash of 0.6.0', trashAsBefore],
+  ])(
+    "a parent without a table that %s hides rows and their problems, and a restore loses the user's columns",
+    async (_, hide) => {
+      const { store, sql, copy, column } = await start();
+      for (const id of ['repaired', 'unusable']) collection(store, comments).insert({ id, task: 't', text: 'No' });
+      store.map('comments/repaired').set('stars', 'many');
+      store.map('comments/unusable').set('text', 7);
+      const state = async () => {
+        await copy([comments, pins]);
+        return [await column('id', 'comments'), await column('task', 'pins'), await column('key', 'mirror_problems')];
+      };
+      const whole = [['c', 'repaired'], ['t'], ['comments/repaired', 'comments/unusable']];
+      expect(await state()).toEqual(whole);
+      for (const table of ['comments', 'pins'])
+        await sql(`ALTER TABLE hearsay.${table} ADD mine text; UPDATE hearsay.${table} SET mine = '!'`);
+      hide(store);
+      expect(await state()).toEqual([[], [null], []]);
+      collection(store, projects).restore('p');
+      expect(await state()).toEqual(whole);
+      expect([await column('mine', 'comments'), await column('mine', 'pins')]).toEqual([[null, null], ['!']]);
+    },
+  );
 
   test('adding or removing a trash resets the mirror, and another retention does not', async () => {
     const { store, copy, column } = await start();
-    collection(store, projects).delete('p');
+    trashAsBefore(store);
     for (const [table, id] of [
       ['projects', 'p'],
       ['comments', 'c'],
@@ -133,15 +146,17 @@ describe.skipIf(!hasPostgres)('a trash in a mirror', () => {
     }
   });
 
-  test('a table without a definition has the mark in _more, until a restore', async () => {
+  test('a table without a definition has the mark of 0.6.0 in _more until a restore, and no deleted row', async () => {
     const { store, copy, column } = await start();
     const state = async () => {
       await copy(['projects']);
       return [await column('_more', 'projects'), await column('key', 'mirror_problems')];
     };
-    collection(store, projects).delete('p');
+    trashAsBefore(store);
     expect(await state()).toEqual([[{ '~trashed': expect.any(Number) }], []]);
     collection(store, projects).restore('p');
     expect(await state()).toEqual([[null], []]);
+    collection(store, projects).delete('p');
+    expect(await state()).toEqual([[], []]);
   });
 });
