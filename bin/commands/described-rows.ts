@@ -3,9 +3,8 @@
  * `GET /v1/schema` returns (src/api/types/api-schema.ts). The node checks the writes themselves.
  */
 import type { PublishedCollection } from '../../src/app/collections/index.ts';
-import { jsonText } from '../output/controls.ts';
 import { shellQuote } from '../formats/format.ts';
-import { type Json, note } from '../output/output.ts';
+import type { Json } from '../output/output.ts';
 import { type SourceOptions, sourceOf } from '../access/source.ts';
 
 interface PlaceOptions extends SourceOptions {
@@ -56,34 +55,4 @@ export async function storedNameHint(key: string, options: PlaceOptions): Promis
   const field = collectionAt(await collectionsFor(options), key)?.fields.find(({ name }) => name === given);
   if (field === undefined || field.storedName === given) return undefined;
   return `The app stores this field under another name. Use --field ${shellQuote(field.storedName)}`;
-}
-
-/** Says once per collection what a delete without `--cascade` may have left. */
-export class LeftBehind {
-  readonly #options: PlaceOptions;
-  readonly #noted = new Set<string>();
-  #collections: Promise<PublishedCollection[]> | undefined;
-
-  constructor(options: PlaceOptions) {
-    this.#options = options;
-  }
-
-  async note(key: string): Promise<void> {
-    if (!key.includes('/')) return;
-    this.#collections ??= collectionsFor(this.#options);
-    const all = await this.#collections;
-    const collection = collectionAt(all, key);
-    if (collection === undefined || this.#noted.has(collection.name)) return;
-    const { name, documents, files, trash } = collection;
-    this.#noted.add(name);
-    const children = all
-      .filter(({ fields }) => fields.some(({ reference }) => reference?.collection === name))
-      .map((child) => child.name);
-    const hasBelongings = documents.length + files.length > 0;
-    if (children.length > 0) note(`Rows of ${children.join(' and ')} may refer to ${jsonText(key)}. They stay stored.`);
-    if (hasBelongings) note(`Any documents and files of ${jsonText(key)} stay stored.`);
-    if (trash !== undefined)
-      note(`${jsonText(key)} is erased. To move a row to the trash as the app does, pass --cascade.`);
-    else if (children.length > 0 || hasBelongings) note('To delete a row as the app does, pass --cascade.');
-  }
 }

@@ -71,7 +71,6 @@ export async function check(file: string, options: NodeOptions): Promise<void> {
   else {
     if (!result.isPublished)
       note("No schema is published, so this checks the stored rows, but not an older app's writes.");
-    for (const warning of result.warnings ?? []) note(`Warning: ${oneLine(warning)}`);
     for (const change of result.changes) await print(visible(changeText(change)));
     if (breakingCount === 0) await print(`No breaking change. Checked ${counted(result.rowCount, 'row')}.`);
   }

@@ -17,19 +17,30 @@ interface Row {
   readonly isDamaged?: true;
 }
 
-export interface EmptyOptions extends NodeOptions {
+export interface PurgeOptions extends NodeOptions {
+  readonly force?: boolean;
+}
+
+export interface EmptyOptions extends PurgeOptions {
   readonly yes?: boolean;
 }
 
+/** A node lists the deleted rows of any collection, also of one that its schema lacks. */
 async function prefixOfTrash(name: string, options: NodeOptions): Promise<string> {
   const prefix = `${name.replace(/\/$/, '')}/`;
-  const here = collectionAt(await collectionsFor(options), prefix);
-  if (here?.trash !== undefined) return prefix;
-  if (here === undefined && collectionAt(await collectionsOfAllSpaces(options), prefix) !== undefined)
-    throw new Failure(EXIT.failed, 'NotFound', `The collection ${jsonText(name)} is only in named spaces.`, {
-      hint: 'Choose one with --space NAME. See: hearsay spaces list',
-    });
-  throw new Failure(EXIT.failed, 'NotFound', `The node knows no collection ${jsonText(name)} with a trash.`, {
+  const isHere = collectionAt(await collectionsFor(options), prefix) !== undefined;
+  if (isHere || collectionAt(await collectionsOfAllSpaces(options), prefix) === undefined) return prefix;
+  throw new Failure(EXIT.failed, 'NotFound', `The collection ${jsonText(name)} is only in named spaces.`, {
+    hint: 'Choose one with --space NAME. See: hearsay spaces list',
+  });
+}
+
+/** Throws if the node has neither the collection nor any key of it, which is likely a typing mistake. */
+async function checkKnown(source: Source, prefix: string, options: NodeOptions): Promise<void> {
+  if (collectionAt(await collectionsFor(options), prefix) !== undefined) return;
+  const { items } = await source.ask<{ items: unknown[] }>('GET', '/v1/keys', { prefix, limit: 1 });
+  if (items.length > 0) return;
+  throw new Failure(EXIT.failed, 'NotFound', `The node knows no collection ${jsonText(prefix.slice(0, -1))}.`, {
     hint: 'See: hearsay schema',
   });
 }
@@ -39,10 +50,13 @@ export async function list(name: string, options: NodeOptions): Promise<void> {
   await using source = await sourceOf(options);
   await checkFreshness(source, options);
   const lines: string[][] = [];
+  let count = 0;
   for await (const row of trashedRows(source, prefix)) {
+    count++;
     if (options.json) await printJson(row);
     else lines.push(cellsOf(row));
   }
+  if (count === 0) await checkKnown(source, prefix, options);
   for (const line of rowsText(['KEY', 'DELETED', 'ROW'], lines)) await print(line);
   if (lines.length === 0 && !options.json) note('The trash is empty.');
 }
@@ -66,11 +80,16 @@ function cellsOf({ key, fields, isDamaged }: Row): string[] {
 }
 
 /** Each key is a batch of its own, and the first error ends the command. */
-export async function change(op: 'restore' | 'purge', keys: readonly string[], options: NodeOptions): Promise<void> {
+export async function change(op: 'restore' | 'purge', keys: readonly string[], options: PurgeOptions): Promise<void> {
   await using source = await sourceOf(options);
   for (const key of keys) {
     type Written = { readonly dots: readonly string[]; readonly warnings?: readonly string[] };
-    const answer = await source.ask<Written>('POST', '/v1/batch', {}, { operations: [{ key, type: 'row', op }] });
+    const answer = await source.ask<Written>(
+      'POST',
+      '/v1/batch',
+      {},
+      { operations: [{ key, type: 'row', op, force: options.force }] },
+    );
     if (options.json) await printJson({ key, ...answer });
     else if (answer.dots.length === 0) note(`Nothing to ${op}: ${jsonText(key)} is not in the trash.`);
     else for (const warning of answer.warnings ?? []) note(`Restored, but not shown: ${warning}.`);
@@ -83,13 +102,19 @@ export async function empty(name: string, options: EmptyOptions): Promise<void> 
   await using source = await sourceOf(options);
   const keys: string[] = [];
   for await (const { key } of trashedRows(source, prefix)) keys.push(key);
+  if (keys.length === 0) await checkKnown(source, prefix, options);
   const rows = `${counted(keys.length, 'row')} of ${jsonText(name)}`;
   if (keys.length > 0 && !options.yes) {
     note(`This erases ${rows} for good, with their children, documents and files.`);
     await confirm(`Purging ${rows}`, 'purge');
   }
   await sendInGroups(keys, (group) =>
-    source.ask('POST', '/v1/batch', {}, { operations: group.map((key) => ({ key, type: 'row', op: 'purge' })) }),
+    source.ask(
+      'POST',
+      '/v1/batch',
+      {},
+      { operations: group.map((key) => ({ key, type: 'row', op: 'purge', force: options.force })) },
+    ),
   );
   if (options.json) await printJson({ rowCount: keys.length });
   else note(keys.length === 0 ? 'The trash is empty.' : `Purged ${rows}.`);

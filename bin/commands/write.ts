@@ -8,7 +8,7 @@ import { keysFromInput } from '../input/keys.ts';
 import { type Json, note, print, printJson, valueText } from '../output/output.ts';
 import { shellSession } from '../shell/session.ts';
 import { typesAt } from '../access/types-at.ts';
-import { asFieldValues, LeftBehind } from './described-rows.ts';
+import { asFieldValues } from './described-rows.ts';
 import { Misses, noteMissedKeys, type Removal } from './no-effect.ts';
 import { refuseMixing } from './other-types.ts';
 import { ask, type PlaceOptions, placeQuery, printedAs } from './data.ts';
@@ -157,14 +157,10 @@ export async function del(keys: readonly string[], options: DeleteOptions): Prom
   if (cascade && !isOfRows) throw usageFailure('--cascade deletes whole rows. Omit --field and --type.');
   const misses = new Misses<string>();
   const trashed: string[] = [];
-  const leftBehind = isOfRows && !cascade && !options.json ? new LeftBehind(options) : undefined;
   const deleted = { named: new Array<string>(), count: 0 };
   const deleteKey = async (key: string): Promise<object> => {
     const answer = await ask<Written>(options, 'DELETE', key, { ...placeQuery(options), cascade });
-    if (answer.dots.length > 0) {
-      if (deleted.count++ < NAMED_MAX) deleted.named.push(key);
-      await leftBehind?.note(key);
-    }
+    if (answer.dots.length > 0 && deleted.count++ < NAMED_MAX) deleted.named.push(key);
     if (answer.isTrashed !== true) return misses.count(key, answer);
     trashed.push(key);
     return answer;

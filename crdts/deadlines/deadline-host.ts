@@ -109,6 +109,10 @@ export class DeadlineHost<W> implements Host<W> {
     return base.write(isRepeated ? [...edits, turnOn(this.#flag, atMs)] : edits);
   }
 
+  deleteRow(prefix: Path): unknown {
+    return this.plainHost.deleteRow?.(prefix);
+  }
+
   removeUnder(prefix: Path): W {
     const isPlain = prefix === this.#key || !hasLiveEntry(unhide(this.plainHost.entries(this.#flag)), 0);
     return isPlain ? removeUnder(this.plainHost, prefix) : this.write(removalsUnder(this, prefix));

@@ -17,6 +17,7 @@ import {
   type Host,
   readRecord,
   removalOf,
+  deleteUnder,
   removeUnder,
   type ScanOptions,
   type TtlOption,
@@ -320,7 +321,7 @@ export class Place<W> extends Opaque {
    * existing elements and flags that use `{ wins: 'off' }`.
    */
   delete(): W {
-    return removeUnder(this.spaceHost, this.prefix);
+    return deleteUnder(this.spaceHost, this.prefix);
   }
 }
 
@@ -410,7 +411,7 @@ export class MapHandle<W> extends Handle<W> {
 
   /** Removes the data that this replica has seen in all fields. */
   clear(): W {
-    return removeUnder(this.spaceHost, this.path);
+    return deleteUnder(this.spaceHost, this.path);
   }
 
   /**

@@ -31,6 +31,8 @@ export interface Host<W> {
   write(edits: readonly Edit[]): W;
   /** Removes everything under a prefix. For hosts that can do so without listing the records first. */
   removeUnder?(prefix: Path): W;
+  /** Deletes the row of a collection, given the prefix of its key or map. Returns a `W`, or undefined for any other prefix. */
+  deleteRow?(prefix: Path): unknown;
   /** Returns the wall clock time in ms, for times to live. */
   nowMs(): number;
   /**
@@ -200,6 +202,10 @@ export function expiryAt<W>(host: Host<W>, options?: TtlOption): number {
 
 export const removeUnder = <W>(host: Host<W>, prefix: Path): W =>
   host.removeUnder?.(prefix) ?? host.write(removalsUnder(host, prefix));
+
+/** Like `removeUnder`, for a user's delete of a place or map, which may be a row. */
+export const deleteUnder = <W>(host: Host<W>, prefix: Path): W =>
+  (host.deleteRow?.(prefix) as W | undefined) ?? removeUnder(host, prefix);
 
 /** The records that one slice of a large removal examines: about 10 ms. A smaller removal is an ordinary batch. */
 export const SLICE_RECORDS = 128;

@@ -18,7 +18,7 @@ export const kindOfName = (field: string): MapKind =>
   isListField(field) ? 'list' : isStockField(field) ? 'stock' : kindOfField(field) === null ? 'map' : 'document';
 
 /** Yields the names of the fields that hold data, starting after `after`. */
-function* fieldsOf<W>(host: Host<W>, map: Path, after?: string): Generator<string> {
+function* fieldsOf(host: Pick<Host<unknown>, 'scan' | 'nowMs'>, map: Path, after?: string): Generator<string> {
   const endOf = (path: Path): number => endOfName(path, map.length);
   for (const [field] of groupsIn(host, map, endOf, { after }, (name) => fieldPrefix(map, name)))
     yield nameAt(field, map.length);
@@ -43,7 +43,7 @@ const SEEKS = [
 ];
 
 /** Returns the kinds that the map at `map` holds. */
-export function kindsIn<W>(host: Host<W>, map: Path): Set<MapKind> {
+export function kindsIn(host: Pick<Host<unknown>, 'scan' | 'nowMs'>, map: Path): Set<MapKind> {
   const kinds = new Set<MapKind>();
   let found = '';
   for (const after of SEEKS) {

@@ -64,6 +64,9 @@ export interface SharedSpace {
   /** A subscriber stays for as long as the space does. A space without one pays nothing. */
   subscribe(subscriber: Subscriber): void;
 
+  /** From now on, the delete of a key of this collection calls `deleter`, with the host of the store or view. */
+  declareRows(collection: string, deleter: DeleteRow): void;
+
   /** Makes the quorum of the next write cover what is stored under `prefix`, which that write has skipped. */
   relyOn(prefix: Path): void;
   /** Runs the app's code while the store is in the middle of its own work. Writes throw `StorageReadOnly` meanwhile. */
@@ -84,6 +87,8 @@ export interface SharedSpace {
   /** Undefined on a leaf. */
   readonly trash: TrashAccess | undefined;
 }
+
+export type DeleteRow = (host: SpaceAccess, id: string) => Write;
 
 /** What it takes to keep indexes in a space, which no program may have opened. */
 export interface IndexedSpace {

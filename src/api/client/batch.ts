@@ -6,6 +6,8 @@ import type { TypeName, Written } from '../types/responses.ts';
 import { ClientError } from './http.ts';
 import type { TtlOption, WriteOptions } from './places.ts';
 import type { Requests } from './requests.ts';
+import { hasCode } from '../../../crdts/errors/error.ts';
+import type { Outline } from '../types/outline.ts';
 
 /** One write of a batch, as in the HTTP API. `fields` is the path through nested maps under the key. */
 export type BatchOperation =
@@ -49,7 +51,11 @@ export interface RowOperation {
     | undefined;
   /** For a delete. See `DeleteOptions`. */
   readonly cascade?: boolean;
-  /** For a purge: what belongs to the collection's rows. A member that knows the collection does not need it. */
+  /** For a delete: what the cascade needs of the caller's schema. A member that knows all of that does not need it. */
+  readonly outline?: Outline;
+  /** For a purge: members also erase the row's children at once. */
+  readonly force?: boolean;
+  /** For the purge of a row that 0.6.0 has put in the trash: what belongs to it. */
   readonly dependents?: {
     readonly documents: readonly string[];
     readonly files: readonly string[];
@@ -64,13 +70,46 @@ export async function sendBatch(
   operations: readonly BatchOperation[],
   { w, sloppy, timeoutMs, idempotencyKey, signal }: WriteOptions = {},
 ): Promise<Written> {
-  return requests.ask<Written>('POST', '/v1/batch', {
-    query: { w, sloppy, timeoutMs },
-    headers: idempotencyKey === undefined ? {} : { 'idempotency-key': idempotencyKey },
-    body: { operations: checked(operations).map(copyOf).map(jsonOf) },
-    waitMs: timeoutMs,
-    signal,
-  });
+  const send = (body: readonly JsonOperation[], turn = requests): Promise<Written> =>
+    turn.ask<Written>('POST', '/v1/batch', {
+      query: { w, sloppy, timeoutMs },
+      headers: idempotencyKey === undefined ? {} : { 'idempotency-key': idempotencyKey },
+      body: { operations: body },
+      waitMs: timeoutMs,
+      signal,
+    });
+  const json: JsonOperation[] = checked(operations).map(copyOf).map(jsonOf);
+  if (json.every(({ outline, force }) => (outline ?? force) === undefined)) return send(json);
+  return requests.inOneTurn(async (turn) => {
+    for (let body: typeof json | undefined = json; ; ) {
+      try {
+        return await send(body, turn);
+      } catch (error) {
+        body = hasCode(error, ['InvalidRequest']) ? forOlderMember(json, body, error.message) : undefined;
+        if (body === undefined) throw error;
+      }
+    }
+  }, signal);
+}
+
+type JsonOperation = Partial<Record<'op' | 'outline' | 'force' | 'cascade', unknown>>;
+
+/**
+ * Returns what to send after a member of 0.6.0 has refused `sent`, or undefined if the request is invalid for another reason.
+ * That member deletes as it did then: into its trash, or else by erasing the row, with the cascade if it knows the collection.
+ */
+function forOlderMember(
+  given: readonly JsonOperation[],
+  sent: readonly JsonOperation[],
+  message: string,
+): JsonOperation[] | undefined {
+  if (sent === given && /unknown field '(outline|force)'/.test(message))
+    return given.map(({ outline, force: _, ...rest }) =>
+      outline !== undefined && rest.op === 'delete' ? { ...rest, cascade: true } : rest,
+    );
+  const at = Number(/operations\[(\d+)\]: 'cascade' needs a row/.exec(message)?.[1]);
+  if (sent[at]?.cascade !== true || given[at]?.cascade === true) return undefined;
+  return sent.map((each, index) => (index === at ? { ...each, cascade: undefined } : each));
 }
 
 function checked(operations: readonly BatchOperation[]): readonly BatchOperation[] {
@@ -84,7 +123,7 @@ function checked(operations: readonly BatchOperation[]): readonly BatchOperation
 /** A session sends the request later, when the caller may have changed the operation. `jsonOf` copies its values. */
 function copyOf(operation: BatchOperation): BatchOperation {
   const copy: Record<string, unknown> = { ...operation };
-  for (const name of ['fields', 'types', 'positions', 'dependents'])
+  for (const name of ['fields', 'types', 'positions', 'dependents', 'outline'])
     if (copy[name] !== undefined) copy[name] = JSON.parse(JSON.stringify(copy[name]));
   return copy as unknown as BatchOperation;
 }

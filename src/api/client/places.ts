@@ -39,8 +39,8 @@ export interface WriteOptions extends WaitOptions {
 
 export interface DeleteOptions extends WriteOptions {
   /**
-   * For the key of a row: also deletes its cascading children, documents and files, and clears the references to it, in
-   * one batch. Throws `InvalidRequest` if the node does not know the row's collection. Default: false.
+   * Throws `InvalidRequest` unless the key is a row of a collection that the node knows. Such a row goes to the trash with its
+   * cascade in any case. Default: false.
    */
   readonly cascade?: boolean | undefined;
 }

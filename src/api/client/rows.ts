@@ -15,7 +15,7 @@ import { fromAnswer, type Json, toJson } from '../http/json.ts';
 import type { IndexAnswer, IndexRequest } from '../types/api-indexes.ts';
 import type { Page, TypeName, Written } from '../types/responses.ts';
 import { type DeleteOptions, type ReadOptions, RemotePlace, write, type WriteOptions } from './places.ts';
-import { itemsOf, type Requests } from './requests.ts';
+import { type Requests } from './requests.ts';
 import { numbered } from '../../../crdts/handles/interface-number.ts';
 
 export interface ListedRow {
@@ -51,7 +51,7 @@ export interface RowPageOptions extends Omit<RowReadOptions, 'r'> {
   readonly reverse?: boolean | undefined;
   /** Leaves out keys that have a slash after the prefix. */
   readonly isShallow?: boolean | undefined;
-  /** Only the rows that have the mark of the trash. */
+  /** The rows in the trash instead, each with the time of its delete in `~trashed`. */
   readonly isTrashed?: boolean | undefined;
 }
 
@@ -140,13 +140,6 @@ export class RemoteRows {
     }
   }
 
-  /** Internal: yields the keys of every type under `prefix`. */
-  async *keys(prefix: string, { signal }: ReadOptions = {}): AsyncGenerator<string, void> {
-    const ask = (query: object): Promise<Page<{ key: string }>> =>
-      this.#requests.ask('GET', '/v1/keys', { query: { ...query, prefix }, signal });
-    for await (const { key } of itemsOf(ask, {})) yield key;
-  }
-
   /** Internal: like the client's `batch`. */
   batch(operations: readonly BatchOperation[], options?: WriteOptions): Promise<Written> {
     return sendBatch(this.#requests, operations, options);
@@ -181,7 +174,7 @@ export class RemoteRows {
     return writeRow(this.#requests, 'update', key, edits.map(jsonEditOf), options);
   }
 
-  /** Deletes a row with all its fields. If it is gone already, the edits that a device has yet to get back stay. */
+  /** Moves a row to the trash, with as much of its cascade as the node knows. Does nothing if there is no such row. */
   async delete(key: string, options?: DeleteOptions): Promise<Written> {
     if (options?.cascade) return new RemotePlace(this.#requests, key).map().clear(options);
     return write(this.#requests, { key, fields: [] }, 'DELETE', options, { type: 'map', row: true });

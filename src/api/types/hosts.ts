@@ -11,6 +11,7 @@ import type { StoredFiles } from '../../runtime/files/stored-contents.ts';
 import type { Scope } from '../../runtime/node/scope.ts';
 import type { Write } from '../../runtime/node/write.ts';
 import type { ApiIndexes } from './api-indexes.ts';
+import type { Catalog } from '../../core/schema/catalog.ts';
 
 /** The result of a write. Resolves when the write is durable, with its dots and the members that acknowledged it. */
 export interface Writes extends PromiseLike<Written> {
@@ -43,6 +44,8 @@ export interface ResolvedWriteOptions {
 interface ApiContext {
   readonly features: { readonly files?: { readonly transfer?: FileTransfer | undefined } | undefined };
   readonly indexes: ApiIndexes | undefined;
+  readonly trash: { readonly catalog: Catalog } | undefined;
+  drafted(): readonly Edit[];
   readonly observed: { readonly interests?: readonly string[] | null } | undefined;
 }
 
@@ -68,6 +71,8 @@ interface StockTurns {
 /** The host of a view from `ApiStore.with`, and of its places. */
 export interface BatchingHost extends Host<Writes> {
   readonly stocks?: (StockManager & StockTurns) | undefined;
+  write(edits: readonly Edit[], writeOptions?: ResolvedWriteOptions): Writes;
+  readonly context?: ApiContext | undefined;
   /** Writes one batch. Its quorum also covers the stored data under `reliesOn`, which `compose` may still add to. */
   batch(compose: () => unknown, options?: Pick<ResolvedWriteOptions, 'reliesOn'>): Writes;
   /** Inside a batch: throws `WriteRefused` if the write rules refuse its edits so far. */

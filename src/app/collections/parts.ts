@@ -19,7 +19,7 @@ import { Table } from './reading/table.ts';
 import { UnsentMoves } from './orphans/unsent-moves.ts';
 import { declareCollection, type RowDeleter } from '../live/row-keys.ts';
 import { RETENTION_MS } from '../../core/schema/deleting.ts';
-import { deleteSourceOf, editsOfRowDelete } from './writing/row-delete.ts';
+import { deleteRow, deleteSourceOf, editsOfRowDelete } from './writing/row-delete.ts';
 import { checkReturnedRow } from './relations/constraints.ts';
 
 export interface Parts {
@@ -67,6 +67,10 @@ export function partsOf(hub: Hub, definition: Definition): Parts {
   if (definition.documents.length > 0) parts.held.push(new Orphans(table, new OrphanDocuments(table)));
   hub.source.shared.trash?.use({ description: outlineOf(definition) });
   declareCollection(hub.source, definition.name, () => deleterOf(partsOf(hub, definition)));
+  hub.source.shared.declareRows(definition.name, (host, id) => {
+    parts.titles.keep(id);
+    return deleteRow(host, parts, id);
+  });
   return parts;
 }
 

@@ -7,7 +7,7 @@ import type { DeleteSource } from '../../core/schema/deleting.ts';
 import type { Source } from './source.ts';
 import type { Edit } from '../../../crdts/records/records.ts';
 
-/** What undo and `store.delete` need of a collection. */
+/** What undo needs of a collection. */
 export interface RowDeleter {
   /** Returns the edits of a delete (src/core/schema/deleting.ts), or none if there is no such row. The marks list what `records` has. */
   editsOfDelete(id: string, records?: DeleteSource): Edit[];

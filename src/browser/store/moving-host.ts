@@ -16,6 +16,7 @@ import { positions } from '../../api/writes/positions.ts';
 import { type SpaceStocks, withShares } from '../../api/store/space/taking.ts';
 import type { SharedSpace } from '../../api/access/contract.ts';
 import { SharedContext } from '../../api/store/space/shared-space.ts';
+import { deleteRowAt } from '../../api/store/space/row-keys.ts';
 
 /** Where a tab's writes go: into the store here (own-writes.ts), or to the leader (following.ts). */
 export interface TabWriter extends Pick<WritingHost, 'write' | 'removeUnder' | 'batch'> {
@@ -97,6 +98,10 @@ export class MovingHost implements WritingHost {
 
   write(edits: readonly Edit[], writeOptions?: ResolvedWriteOptions): Write {
     return this.context.aroundWrite(edits, () => this.#limited(this.#writing.write(edits, writeOptions)));
+  }
+
+  deleteRow(prefix: Path): Write | undefined {
+    return deleteRowAt(this, prefix);
   }
 
   removeUnder(prefix: Path, writeOptions?: ResolvedWriteOptions): Write {

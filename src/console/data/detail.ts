@@ -1,9 +1,7 @@
 /** The open value: its path, the actions that all types have, and the view of its type. */
 import type { FunctionComponent, VNode } from 'preact';
 import { isListField } from '../../../crdts/lists/list-fields.ts';
-import { TRASHED } from '../../api/text/internal-fields.ts';
 import type { RemoteSpace, Page } from '../../api/client/index.ts';
-import type { Catalog, DescribedCollection } from '../../core/schema/catalog.ts';
 import { confirm } from '../dialog.ts';
 import { html } from '../html.ts';
 import { lazy } from '../lazy.ts';
@@ -19,6 +17,7 @@ import { isDocumentField, paramsOf, type Place, request, type Type, TYPE_LABELS 
 import { Scalar } from './scalars.ts';
 import { useCatalog } from './schema.ts';
 import { StockView } from './stock.ts';
+import { isInTrash, purge, trash } from './trash.ts';
 
 const RowView = lazy(async () => (await import('./table/table.ts')).RowView);
 
@@ -54,21 +53,15 @@ export function Detail({ place: asked, prefix, changes }: DetailProps): VNode {
   });
   const isWritable = canWrite(key) && !fields.some(isDocumentField);
   const remove = on(async () => {
-    if (collection?.description.trash !== undefined) {
-      const { fields: stored } = await space.rows.get(key, { fields: ['id', TRASHED] });
-      const valueOf = (name: string): unknown => stored.find(({ field }) => field === name)?.value;
-      if (typeof valueOf(TRASHED) !== 'number' && valueOf('id') !== undefined) return await trash(space, place);
-      if (valueOf('id') !== undefined) return void ((await purge(space, place)) && location.assign(hrefTo()));
+    if (collection !== undefined) {
+      if (await isInTrash(space, key)) return void ((await purge(space, place)) && location.assign(hrefTo()));
+      const { fields: stored } = await space.rows.get(key, { fields: ['id'] });
+      if (stored.length > 0) return await trash(space, place, catalog, collection);
     }
     const contents = type === 'map' ? ', with all fields, lists and documents in it,' : '';
-    const dependents = collection === undefined ? '' : dependentsOf(catalog, collection);
-    let isCascading = false;
-    const choose = (event: Event): void => void (isCascading = (event.currentTarget as HTMLInputElement).checked);
-    const cascade = html`<label class="data-cascade"><input type="checkbox" onChange=${choose} /> Also ${dependents}, as the app does.</label>`;
-    const body = html`<${Path} place=${place} />${contents} will be deleted on all members. This cannot be undone.${dependents && cascade}`;
-    if (!(await confirm({ title: `Delete this ${collection ? 'row' : type?.split('-')[0]}?`, body, action: 'Delete' })))
-      return;
-    await request(space, 'DELETE', place, { query: { cascade: isCascading } });
+    const body = html`<${Path} place=${place} />${contents} will be deleted on all members. This cannot be undone.`;
+    if (!(await confirm({ title: `Delete this ${type?.split('-')[0]}?`, body, action: 'Delete' }))) return;
+    await request(space, 'DELETE', place);
     location.assign(hrefTo(fields.length === 0 ? undefined : parentAt(fields.length - 1)));
   });
   const crumbs = [key, ...fields].map((text, depth) => {
@@ -94,36 +87,6 @@ export function Detail({ place: asked, prefix, changes }: DetailProps): VNode {
         : html`<${collection ? RowView : (VIEWS[type] ?? Scalar)} collection=${collection} place=${place} changes=${changes} isWritable=${isWritable} on=${on} hrefTo=${hrefTo} />`
     }
   </section>`;
-}
-
-async function trash(space: RemoteSpace, place: Place): Promise<void> {
-  const body = html`The app will hide <${Path} place=${place} /> and all that belongs to it. You can restore it until it is purged.`;
-  if (await confirm({ title: 'Move this row to the trash?', body, action: 'Move to trash' }))
-    await space.batch([{ key: place.key, type: 'row', op: 'trash' }]);
-}
-
-/** Returns false if the user cancels, or somebody has restored the row meanwhile. */
-async function purge(space: RemoteSpace, place: Place): Promise<boolean> {
-  const body = html`<${Path} place=${place} /> and all that belongs to it will be erased on all members. This cannot be undone.`;
-  if (!(await confirm({ title: 'Purge this row from the trash?', body, action: 'Purge' }))) return false;
-  return (await space.batch([{ key: place.key, type: 'row', op: 'purge' }])).dots.length > 0;
-}
-
-/** Says what a cascade does beyond the row itself. Empty if nothing depends on the collection's rows. */
-function dependentsOf(catalog: Catalog, collection: DescribedCollection): string {
-  const namesWith = (onDelete: string): string[] =>
-    catalog
-      .referrersOf(collection)
-      .filter(({ field }) => field.description.reference?.onDelete === onDelete)
-      .map(({ child }) => child.name);
-  const { documents, files } = collection.description;
-  const deleted = [...new Set([...namesWith('cascade'), ...documents, ...files])].join(', ');
-  const cleared = [...new Set(namesWith('clear'))].join(', ');
-  const parts = [
-    deleted && `delete its ${deleted} with all that belongs to them`,
-    cleared && `clear the references in ${cleared}`,
-  ];
-  return parts.filter(Boolean).join(', and ');
 }
 
 /** Otherwise a keyboard user would have to pass all remaining keys to reach the value. */

@@ -63,11 +63,14 @@ export class Events implements ComponentEvents {
   }
 
   coverChanged(key: Path): void {
-    const { batches, engine, holding, reach, stocks } = this.#parts;
+    const { batches, changeListeners, engine, holding, reach, stocks } = this.#parts;
     const isHeld = !holding.isEvicting && reach.holds(key);
     for (const [path, record] of [...engine.storedRows(key, endOfPrefix(key))]) {
       if (isHeld) batches.add(path);
-      if (record !== null) stocks.coverChanged(path);
+      if (record === null) continue;
+      stocks.coverChanged(path);
+      // The record reads differently, although it is stored as before.
+      for (const listener of changeListeners as ReadonlySet<ChangeListener>) listener(path, record, record);
     }
   }
 

@@ -3,15 +3,9 @@ import { keyPrefix, keysPrefix, PATH_BYTES_MAX, type Path } from '../../../crdts
 
 export type Belongings<Item = string> = Readonly<Record<'documents' | 'files', readonly Item[]>>;
 
-/** Returns the keys of the documents, and the prefixes of the folders. Those that are too long to hold anything are left out. */
-export function belongingKeysAt(rowKey: string, { documents, files }: Belongings): Belongings {
+/** Returns the prefixes of the documents and of the folders. Those that are too long to hold anything are left out. */
+export function belongingsAt(rowKey: string, { documents, files }: Belongings): Belongings<Path> {
   const keysOf = (names: readonly string[], end: string): string[] =>
     names.map((name) => `${rowKey}/${name}${end}`).filter((key) => keysPrefix(key).length < PATH_BYTES_MAX);
-  return { documents: keysOf(documents, ''), files: keysOf(files, '/') };
-}
-
-/** Like `belongingKeysAt`, as the prefixes of paths. */
-export function belongingsAt(rowKey: string, names: Belongings): Belongings<Path> {
-  const { documents, files } = belongingKeysAt(rowKey, names);
-  return { documents: documents.map(keyPrefix), files: files.map(keysPrefix) };
+  return { documents: keysOf(documents, '').map(keyPrefix), files: keysOf(files, '/').map(keysPrefix) };
 }

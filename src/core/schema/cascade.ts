@@ -1,9 +1,8 @@
 /**
  * Plans what the delete of a row does to other rows. A row with a cascading reference to a deleted row is deleted too, also
- * if it is invalid or in a trash. A clearing reference to a deleted row is emptied. Cycles and diamonds delete each row once.
+ * if it is invalid. A clearing reference to a deleted row is emptied. Cycles and diamonds delete each row once.
  *
- * The planner reads and writes nothing. Its caller answers its searches, with a synchronous or an asynchronous reader.
- * Each caller has its own size limit, and its reader leaves out the children that it may not read.
+ * The planner reads and writes nothing. Its caller answers its searches, and leaves out the children that it may not delete.
  */
 
 /** A field of `child` that refers to the rows of some collection. */
@@ -37,11 +36,9 @@ export interface Search<Referrer extends CascadeReferrer> {
  * Which rows' children are searched, breadth first.
  *
  *     rows      those of each deleted row, one row at a time
- *     groups    the same, but the rows from one search share the next searches. That saves requests
- *     root      only those of the root. A purge stores its progress, and plans again for each child
- *     none      for a root that does not exist. Its children may be waiting for it
+ *     groups    the same, but the rows from one search share the next searches. That saves reads of an index
  */
-export type Walk = 'rows' | 'groups' | 'root' | 'none';
+export type Walk = 'rows' | 'groups';
 
 export interface Cascade<Referrer extends CascadeReferrer> {
   /** The plan is complete once all are answered. */
@@ -50,8 +47,6 @@ export interface Cascade<Referrer extends CascadeReferrer> {
   readonly deleted: ReadonlyMap<string, CascadeRow<Referrer> | CascadeStep<Referrer>>;
   /** Returns the references to empty. Those in deleted rows are left out. */
   readonly cleared: () => CascadeStep<Referrer>[];
-  /** The delete removes at least this many records. */
-  readonly size: () => number;
 }
 
 /** `referrersOf` returns the references to the rows of a collection. Their order is that of the searches. */
@@ -64,7 +59,7 @@ export function planCascade<Referrer extends CascadeReferrer>(
   const clearings: CascadeStep<Referrer>[] = [];
   function* searches(): Generator<Search<Referrer>, void> {
     const queue = [[root]];
-    for (const parents of walk === 'none' ? [] : queue) {
+    for (const parents of queue) {
       for (const referrer of referrersOf(parents[0]!.collection)) {
         const found: CascadeRow<Referrer>[] = [];
         const add: Search<Referrer>['add'] = (id, parentId) => {
@@ -91,7 +86,7 @@ export function planCascade<Referrer extends CascadeReferrer>(
     }
   }
   const cleared = (): CascadeStep<Referrer>[] => clearings.filter(({ key }) => !deleted.has(key));
-  return { searches: searches(), deleted, cleared, size: () => deleted.size + clearings.length };
+  return { searches: searches(), deleted, cleared };
 }
 
 /** Answers the searches with `childrenOf`, which returns ids. It reads only as far as the caller takes steps. */

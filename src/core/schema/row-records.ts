@@ -25,8 +25,11 @@ import {
   registerSuffixOf,
   TRASHED,
   TRASHED_SUFFIX,
+  EDITED_SUFFIX,
 } from '../../../crdts/rows/row-layout.ts';
 import { registerValue } from '../../../crdts/types/register.ts';
+import { storedOf } from '../../../crdts/deletes/cover.ts';
+import { MARK_SUFFIX } from '../../../crdts/deletes/mark-path.ts';
 
 export type RecordSource = Pick<Host<unknown>, 'entries' | 'nowMs'>;
 
@@ -59,6 +62,15 @@ export const existsAt = (records: RecordSource, key: string): boolean => hasReco
 /** Like `existsAt`, for a caller that has the path of the row's map. */
 export const existsIn = (records: RecordSource, map: Path): boolean =>
   readRecord(records, map + ID_SUFFIX, hasLiveEntry);
+
+/**
+ * True if the row exists, or is deleted and has edits that the delete has not seen. Such a key must not be erased, because their
+ * writer has yet to find them.
+ */
+export const isRowAt = (records: RecordSource, key: string): boolean =>
+  existsAt(records, key) ||
+  (hasRecordAt(records, key, EDITED_SUFFIX) &&
+    hasLiveEntry(storedOf(records.entries(keyPrefix(key) + MARK_SUFFIX)), 0));
 
 /** The mark hides the row only if its collection has a trash. */
 export const isMarkedAt = (records: RecordSource, key: string): boolean =>

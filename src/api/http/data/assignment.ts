@@ -79,7 +79,7 @@ export const thingsAt = (host: Host<unknown>, place: Path): Path[] =>
   );
 
 /** Returns the type of a thing, or `list` or `stock` for a map that holds nothing else. */
-export function kindAt(host: Host<unknown>, thing: Path): FieldType | 'list' {
+export function kindAt(host: Pick<Host<unknown>, 'scan' | 'nowMs'>, thing: Path): FieldType | 'list' {
   if (typeAt(thing) !== 'map') return typeAt(thing);
   const [kind, other] = kindsIn(host, thing);
   return other === undefined && (kind === 'list' || kind === 'stock') ? kind : 'map';

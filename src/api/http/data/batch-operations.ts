@@ -6,13 +6,15 @@
  *     { op: "delete" }                         DELETE /v1/keys/{key}
  *     { type: "row" }                          POST /v1/rows/{key}
  *
- * Only a batch has the operations `trash`, `restore` and `purge` of a row.
+ * Only a batch has the operations `restore` and `purge` of a row. Its `trash` is another name of `delete`.
  *
  * To add a kind of operation, add its fields to `OPERATION` and a case to `stepOf`.
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { Catalog } from '../../../core/schema/catalog.ts';
-import type { Dependents } from '../../../core/schema/row-changes.ts';
+import type { Belongings } from '../../../core/schema/belongings.ts';
+import type { Outline } from '../../types/outline.ts';
+import { catalogOfOutline, OUTLINE } from './rows/outline.ts';
 import { fromJson } from '../json.ts';
 import { invalidRequest } from '../request.ts';
 import type { Body, Call } from '../route.ts';
@@ -34,11 +36,13 @@ export const OPERATION: Schema = {
       ...optional(PUT_BODY),
       'merge?': BOOLEAN,
       'cascade?': BOOLEAN,
+      'outline?': OUTLINE,
+      'force?': { ...BOOLEAN, description: "For a purge: members also erase the row's children at once." },
       'edits?': EDITS,
       'positions?': POSITIONS,
       'dependents?': object(
         { documents: list(TEXT, { maxItems: 100 }), files: list(TEXT, { maxItems: 100 }), hasReferrers: BOOLEAN },
-        { description: 'For a purge, if the member may not know the collection: what belongs to its rows.' },
+        { description: 'For the purge of a row that 0.6.0 has put in the trash: what belongs to it.' },
       ),
       op: oneOf('set', 'delete', 'add', 'take', 'remove', 'insert', 'move', 'update', 'trash', 'restore', 'purge'),
     },
@@ -55,6 +59,10 @@ function optional({ properties = {} }: Schema): Record<string, Schema> {
 export interface Step {
   /** See `Route.isBlind`. */
   readonly isBlind: (catalog: Catalog) => boolean;
+  /** The key, if it deletes a row. */
+  readonly deletedRow?: string;
+  /** Its reads are those of one row and its cascade, which may have any size. */
+  readonly isCascade?: true;
   /** Runs inside the batch, so it is synchronous and reads what earlier steps wrote. An error cancels the batch. */
   readonly apply: (writer: Writer) => unknown;
 }
@@ -81,9 +89,11 @@ export function stepOf(operation: Body, { caller }: Pick<Call, 'caller'>): Step 
     }
     case 'delete': {
       checkFields(body, type === 'register' ? ['op', 'value'] : ['op', 'cascade']);
-      if (body['cascade'] === true) return { isBlind: () => false, apply: (writer) => writer.cascade(address, type)() };
+      if (body['cascade'] === true)
+        return { isBlind: () => false, isCascade: true, apply: (writer) => writer.cascade(address, type)() };
       const expected = 'value' in body ? fromJson(body['value']) : undefined;
       const apply = (writer: Writer): unknown => {
+        if (expected !== undefined && writer.isClearedByDelete(address, expected)) return false;
         const place = placeAt(writer.places, writer.addressToRemove(address));
         return (
           (expected === undefined || isDeepStrictEqual(place.register().get(), expected)) &&
@@ -109,19 +119,24 @@ type Operation = Body & {
 
 function rowStep(key: string, body: Body, caller: Call['caller']): Step {
   const { op } = body;
-  if (op === 'delete') {
-    checkFields(body, ['op', 'cascade']);
-    const plan = body['cascade'] === true ? 'cascade' : 'removeRow';
-    return { isBlind: () => false, apply: (writer) => writer[plan]({ key, fields: [] }, 'map')() };
+  const ofCascade = { isBlind: () => false, isCascade: true } as const;
+  if (op === 'trash' || op === 'restore' || op === 'purge') splitRowKey(key);
+  if (op === 'delete' || op === 'trash') {
+    checkFields(body, ['op', 'cascade', 'outline']);
+    const plan = body['cascade'] === true ? 'cascade' : 'deleteRow';
+    const outline = catalogOfOutline((body['outline'] ?? []) as Outline);
+    return { ...ofCascade, deletedRow: key, apply: (writer) => writer[plan]({ key, fields: [] }, 'map', outline)() };
   }
-  if (op === 'trash' || op === 'restore' || op === 'purge') {
-    checkFields(body, op === 'purge' ? ['op', 'dependents'] : ['op']);
-    splitRowKey(key);
-    const dependents = body['dependents'] as Dependents | undefined;
-    return {
-      isBlind: () => false,
-      apply: (writer) => (op === 'purge' ? writer.purge(key, dependents) : writer[op](key)),
-    };
+  if (op === 'restore') {
+    checkFields(body, ['op']);
+    return { ...ofCascade, apply: (writer) => writer.restore(key) };
+  }
+  if (op === 'purge') {
+    checkFields(body, ['op', 'dependents', 'force']);
+    const outline = catalogOfOutline([
+      { ...(body['dependents'] as Belongings | undefined), name: splitRowKey(key)[0] },
+    ]);
+    return { ...ofCascade, apply: (writer) => writer.purge(key, body['force'] === true, outline) };
   }
   if (op !== 'insert' && op !== 'update')
     throw invalidRequest("The 'op' of a row must be insert, update, delete, trash, restore or purge.");

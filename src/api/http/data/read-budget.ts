@@ -6,7 +6,6 @@ import { overLimit } from '../../../../crdts/errors/error.ts';
 import { Handles } from '../../../../crdts/handles/handles.ts';
 import { endOfPrefix } from '../../../../crdts/encoding/path.ts';
 import type { Entry } from '../../../../crdts/records/record.ts';
-import type { RowHost } from '../../../core/replica/outcomes/lost-rows.ts';
 import type { BatchingHost, Writes } from '../../types/hosts.ts';
 import type { BatchingPlaces } from '../../types/api-store.ts';
 
@@ -16,7 +15,7 @@ const READS_MAX = 100_000;
 const READ_BYTES = 1_024;
 
 /** Returns the places of `host`. They throw `BatchTooLarge` once they have read too much. */
-export function withReadBudget(host: BatchingHost & Pick<RowHost, 'context'>): BatchingPlaces {
+export function withReadBudget(host: BatchingHost): BatchingPlaces {
   let count = 0;
   const counted = (entries: readonly Entry[]): readonly Entry[] => {
     count += entries.reduce((sum, { body }) => sum + Math.floor(body.length / READ_BYTES), 1);

@@ -11,7 +11,7 @@
  */
 import { type HearsayError, hasCode } from '../../../../crdts/errors/error.ts';
 import type { Place } from '../../../../crdts/handles/handles.ts';
-import { fieldPrefix } from '../../../../crdts/encoding/path.ts';
+import { fieldPrefix, keyPrefix, nameAt } from '../../../../crdts/encoding/path.ts';
 import { ID, ORDER, TRASHED } from '../../../../crdts/rows/row-layout.ts';
 import type { Value } from '../../../../crdts/encoding/value.ts';
 import type { Catalog, DescribedCollection } from '../../../core/schema/catalog.ts';
@@ -29,30 +29,32 @@ import type { ApiPlaces, BatchingPlaces } from '../../types/api-store.ts';
 import { fromAnswer, fromJson, toJson } from '../json.ts';
 import { invalidRequest } from '../request.ts';
 import type { Body, Call } from '../route.ts';
-import { mayRead } from '../server/callers.ts';
+import { mayRead, mayWrite } from '../server/callers.ts';
 import { type Fields, isFields, thingsAt } from './assignment.ts';
 import { catalogForWrites } from './catalog.ts';
 import { ColumnTypes } from './column-types.ts';
 import type { AskedType } from './kinds.ts';
 import { endOfOrder } from './order-end.ts';
 import { checkPut, isBlindPut, type Put, putValue } from './put.ts';
-import { cascadeOf, eraserOf } from './rows/cascade.ts';
+import { type DeleteScope, deleteSourceOf, editsOfRowDelete, writeSlices } from './rows/cascade.ts';
 import { CheckedRow, checkRows, takenIdIssue } from './rows/check.ts';
-import { RowRelations, spaceOf } from './rows/relations.ts';
+import { RowRelations } from './rows/relations.ts';
+import { spaceOf } from './rows/lookups.ts';
 import { describedEdits, describedObject, describedValue, type RowTarget } from './rows/values.ts';
 import { type RowWrite, splitRowKey } from './rows/writing.ts';
 import { type Address, operate, placeAt, remove } from './values.ts';
 import { type Described, fieldsOf, firstPosition, putMap, unchangedAt } from './whole-map.ts';
 import { hostOf } from '../../../../crdts/handles/host-owner.ts';
 import {
-  type Dependents,
+  areRestorable,
+  deletionsHiding,
+  editsOfPurge,
   editsOfRestore,
-  editsOfTrash,
-  eraseCascade,
-  eraseMap,
-  purgeRow,
-} from '../../../core/schema/row-changes.ts';
-import { isMarkedAt } from '../../../core/schema/row-records.ts';
+  notInTrash,
+} from '../../../core/schema/deleting.ts';
+import { existsAt, isMarkedAt, isRestorableAt, isRowAt } from '../../../core/schema/row-records.ts';
+import { isMarkPath } from '../../../../crdts/deletes/mark-path.ts';
+import type { Edit } from '../../../../crdts/records/records.ts';
 
 /**
  * The errors of a check. A retry with the same idempotency key must get the result of its first attempt instead,
@@ -65,7 +67,7 @@ export interface Change {
   readonly type: AskedType | undefined;
   /** Where it has written. A field has its stored name here. */
   readonly place: Place<Writes>;
-  /** A cascade has left the row in the trash. */
+  /** It has deleted a row, which is now in the trash. */
   readonly isTrashed?: boolean;
 }
 
@@ -79,7 +81,10 @@ export class Writer {
   readonly host: BatchingHost;
   /** In a batch: the index of the operation that is planned. */
   operation: number | undefined;
+  /** In a batch: the keys of the rows that it deletes. */
+  deletedRows: ReadonlySet<string> = new Set();
   readonly #call: Call;
+  readonly #viewHost: BatchingHost;
   #knownCatalog: Catalog | undefined;
   /** By key. */
   readonly #rows = new Map<string, CheckedRow>();
@@ -89,9 +94,11 @@ export class Writer {
   readonly #lastPositions = new Map<string, string>();
   #warnings: readonly string[] = [];
 
-  constructor(call: Call, places: BatchingPlaces) {
+  /** `view` is the request's, if `places` adds a limit to it. */
+  constructor(call: Call, places: BatchingPlaces, view = places) {
     this.places = places;
     this.host = hostOf(places);
+    this.#viewHost = hostOf(view);
     this.#call = call;
   }
 
@@ -274,20 +281,13 @@ export class Writer {
     // A name in the app means one type. Another field may keep its value under the same stored name.
     const renamed = stored === address ? undefined : this.#collectionAt(key)?.named(address.fields[0]!);
     const type = asked ?? renamed?.description.type;
-    if (fields.length === 0 && (type ?? 'map') === 'map') this.#rows.delete(key);
+    const isWhole = fields.length === 0 && (type ?? 'map') === 'map';
+    if (isWhole && this.#knownAt(key) !== undefined && isRowAt(this.host, key)) return this.deleteRow(address, type);
+    if (isWhole) this.#rows.delete(key);
     const row = fields.length === 1 && (type ?? 'register') === 'register' ? this.#rowAt(key) : undefined;
     if (row?.exists || row?.registers.has(fields[0]!)) row.registers.set(fields[0]!, undefined);
     const place = placeAt(this.places, stored);
     return () => ({ place, type, written: remove(place, type) });
-  }
-
-  /** Deletes a map as a collection deletes a row without dependents. Throws `InvalidRequest`. */
-  removeRow({ key, fields }: Address, type: AskedType | undefined): () => Change {
-    if (fields.length > 0 || (type ?? 'map') !== 'map')
-      throw invalidRequest("'row' deletes a whole row. Omit the field and the type.");
-    this.#rows.delete(key);
-    const place = this.places.key(key);
-    return () => ({ place, type, written: eraseMap(eraserOf(this.host), place.map().path) });
   }
 
   /**
@@ -303,68 +303,97 @@ export class Writer {
     return isStored ? address : { key, fields: [storedName] };
   }
 
-  /** Throws `InvalidRequest`, and as `cascadeOf`. */
-  cascade({ key, fields }: Address, type: AskedType | undefined): () => Change {
+  // ---------------------------------------------------------------- deleted rows
+
+  /** Unlike the checks of values, a delete also follows the collections that the member's program uses, and the caller's `outline`. */
+  #catalogs(outline?: Catalog): Catalog[] {
+    return [this.#catalog, this.host.context?.trash?.catalog ?? [], outline ?? []].flat();
+  }
+
+  #knownAt(key: string, outline?: Catalog): DescribedCollection | undefined {
+    return key.includes('/') ? this.#catalogs(outline).flatMap((each) => each.collectionAt(key) ?? [])[0] : undefined;
+  }
+
+  readonly #mayWrite = (key: string): boolean => mayWrite(this.#call.caller, key);
+
+  #scope(outline: Catalog | undefined): DeleteScope {
+    return { host: this.host, catalogs: this.#catalogs(outline), mayWrite: this.#mayWrite };
+  }
+
+  /** Deletes a row as its collection does, with as much of the cascade as is known. Throws `InvalidRequest`, `indexNotReady`. */
+  deleteRow({ key, fields }: Address, type: AskedType | undefined, outline?: Catalog): () => Change {
     if (fields.length > 0 || (type ?? 'map') !== 'map')
-      throw invalidRequest("'cascade' deletes a whole row. Omit the field and the type.");
-    const root = this.#rowAt(key);
-    if (root === undefined)
-      throw invalidRequest(
-        `'cascade' needs a row of a collection, but the node knows none for ${JSON.stringify(key)}. See "hearsay schema".`,
-      );
-    const { host } = this;
-    if (root.collection.description.trash !== undefined) {
-      const change = { place: this.places.key(key), type, isTrashed: root.exists };
-      return () => ({ ...change, written: host.batch(() => this.trash(key)) });
-    }
-    const scope = { host, catalog: this.#catalog, caller: this.#call.caller, written: [...this.#rows.values()] };
-    const cascade = cascadeOf(scope, root);
-    for (const each of cascade.deleted.keys()) this.#rows.delete(each);
-    for (const each of cascade.cleared())
-      this.#rows.get(each.key)?.registers.set(each.referrer.column.storedName, undefined);
-    const erase = (): void => eraseCascade(eraserOf(host), cascade.deleted, cascade.cleared());
-    return () => ({ place: this.places.key(key), type, written: host.batch(erase) });
+      throw invalidRequest("'row' and 'cascade' delete a whole row. Omit the field and the type.");
+    const place = this.places.key(key);
+    // No key without a slash can have a mark.
+    if (key.lastIndexOf('/') < 1) return () => ({ place, type, written: remove(place, 'map') });
+    const edits = editsOfRowDelete(this.#scope(outline), key);
+    return () => {
+      const written = writeSlices(this.#viewHost, edits);
+      // What the batch has written to these rows is hidden now, also a cleared reference.
+      for (const each of markedKeysOf(edits).filter((one) => this.#rows.has(one))) {
+        if (existsAt(this.host, each)) this.#rows.get(each)!.registers.clear();
+        else this.#rows.delete(each);
+      }
+      return { place, type, written, isTrashed: edits.length > 0 };
+    };
+  }
+
+  /** Like `deleteRow`, but throws `InvalidRequest` if the collection is unknown. */
+  cascade(address: Address, type: AskedType | undefined, outline?: Catalog): () => Change {
+    if (address.fields.length > 0 || this.#knownAt(address.key, outline) !== undefined)
+      return this.deleteRow(address, type, outline);
+    throw invalidRequest(
+      `'cascade' needs a row of a collection, but the node knows none for ${JSON.stringify(address.key)}. See "hearsay schema".`,
+    );
   }
 
   /**
-   * Unlike the plans, this and the next two write at once. They must run inside a batch. They need no description,
-   * because a client may have a definition that the member lacks.
+   * Whether this is a clearing reference to a row that the batch deletes. A client of 0.6.0 removes those first, and a restore
+   * could not bring them back.
    */
-  trash(key: string): void {
-    const row = this.#rowAt(key);
-    row?.registers.delete(TRASHED);
-    if (row !== undefined && row.collection.description.trash === undefined)
-      row.warnings.push({ field: TRASHED, message: 'the schema has no trash, so the app still shows the row' });
-    const edits = editsOfTrash(this.host, key);
-    if (edits.length > 0) void this.host.write(edits);
+  isClearedByDelete({ key, fields }: Address, parentId: unknown): boolean {
+    const references = this.deletedRows.size > 0 && fields.length === 1 ? this.#knownAt(key)?.references : undefined;
+    const reference = references?.find(({ column }) => column.storedName === fields[0]);
+    const parent = `${reference?.parent.name}/${String(parentId)}`;
+    return reference?.onDelete === 'clear' && this.deletedRows.has(parent) && existsAt(this.host, parent);
   }
 
-  /** Throws `NotFound`. */
+  /** Whether the row is in the trash of 0.6.0. Only a collection with the option `trash` had one. */
+  #isInOldTrash(key: string): boolean {
+    const collection = this.#knownAt(key);
+    return (collection === undefined || collection.trash !== undefined) && isMarkedAt(this.host, key);
+  }
+
+  /** Unlike the plans, this and `purge` write at once. They must run inside a batch. Throws `NotFound`. */
   restore(key: string): void {
-    const row = this.#rowAt(key);
-    row?.registers.delete(TRASHED);
-    if (row !== undefined) row.isRestored = true;
-    const edits = editsOfRestore(this.host, ...splitRowKey(key));
-    if (edits.length > 0) void this.host.write(edits);
+    const { host } = this;
+    const deletions = deletionsHiding(host, keyPrefix(key));
+    const isOld = this.#isInOldTrash(key);
+    // A row that has gone with its parent returns only with that.
+    if (!isOld && (existsAt(host, key) || deletions.some(({ parent }) => parent !== undefined))) return;
+    if (!(isOld ? isRestorableAt(host, key) : areRestorable(deletions))) throw notInTrash(...splitRowKey(key));
+    // Members restore the children that the caller may not write.
+    const edits = editsOfRestore(deleteSourceOf(host), keyPrefix(key), deletions).filter(({ path }) =>
+      this.#mayWrite(nameAt(path, 0)),
+    );
+    const absent = new Set([key, ...markedKeysOf(edits).filter((each) => !existsAt(host, each))]);
+    void writeSlices(this.#viewHost, edits);
+    for (const each of absent) {
+      const row = existsAt(host, each) ? this.#rowAt(each) : undefined;
+      row?.registers.delete(TRASHED);
+      if (row !== undefined) row.restored = isOld ? 'old' : each === key ? 'root' : 'child';
+    }
   }
 
-  /** `declared` is from the caller's definition, which may be newer than the member's. Throws `InvalidRequest`. */
-  purge(key: string, declared: Dependents | undefined): void {
-    const collection = this.#collectionAt(key);
-    const known = collection?.description;
-    if (declared === undefined && known?.trash === undefined)
-      throw invalidRequest(
-        `The node knows no collection with a trash for ${JSON.stringify(key)}. See "hearsay schema".`,
-      );
-    const namesOf = (kind: 'documents' | 'files'): string[] => [
-      ...new Set([...(known?.[kind] ?? []), ...(declared?.[kind] ?? [])]),
-    ];
-    const referrers = collection === undefined ? [] : this.#catalog.referrersOf(collection);
-    const hasReferrers = declared?.hasReferrers === true || referrers.length > 0;
-    if (!isMarkedAt(this.host, key)) return;
+  purge(key: string, force: boolean, outline?: Catalog): void {
+    if (!this.#isInOldTrash(key))
+      return void this.host.write(editsOfPurge(deleteSourceOf(this.host), keyPrefix(key), force));
     this.#rows.delete(key);
-    purgeRow(eraserOf(this.host), key, { documents: namesOf('documents'), files: namesOf('files'), hasReferrers });
+    void writeSlices(this.#viewHost, editsOfRowDelete(this.#scope(outline), key, force ? 'erasing' : 'final'));
   }
+
+  // ---------------------------------------------------------------- rows and registers
 
   /** Plans an insert or update, and returns it as the caller must write it. */
   row(write: RowWrite): RowWrite {
@@ -439,6 +468,9 @@ export class Writer {
     for (const field of fields) this.#guessesAt(key).noteWritten(key, field);
   }
 }
+
+const markedKeysOf = (edits: readonly Edit[]): string[] =>
+  edits.filter(({ path }) => isMarkPath(path)).map(({ path }) => nameAt(path, 0));
 
 function noteRegisterAsRow({ row }: RowTarget): void {
   const message = 'a row is a map, not a register. Use type=map (--type map), or write one of its fields';

@@ -66,7 +66,9 @@ const stepsOf = (call: Call): Step[] =>
 async function applyOnce(call: Call, places: ApiView, steps: readonly Step[]): Promise<object> {
   let warningsField = {};
   const compose = (): void => {
-    const writer = new Writer(call, withReadBudget(hostOf(places)));
+    const isOneCascade = steps.length === 1 && steps[0]!.isCascade;
+    const writer = new Writer(call, isOneCascade ? places : withReadBudget(hostOf(places)), places);
+    writer.deletedRows = new Set(steps.flatMap(({ deletedRow }) => deletedRow ?? []));
     for (const [at, { apply }] of steps.entries()) {
       writer.operation = at;
       naming(at, () => apply(writer));

@@ -108,7 +108,7 @@ const WRITTEN = object(
     'acknowledged?': list(ID),
     'isSloppy?': BOOLEAN,
     'warnings?': WARNINGS,
-    'isTrashed?': { ...BOOLEAN, description: 'After a delete with `cascade`: the row is in the trash.' },
+    'isTrashed?': { ...BOOLEAN, description: 'After the delete of a row: it is in the trash.' },
     'isUnfinished?': { ...BOOLEAN, description: 'A large delete is still running, and has no dots yet.' },
   },
   {
@@ -305,19 +305,19 @@ export const KEY_ROUTES: readonly Route[] = [
      * If deleting a very large container takes over 20 s, the response comes early, with `isUnfinished` and no `dots`,
      * unless the request has `w` or a session.
      *
-     * With `cascade`, it [deletes a row as the app does](docs/backend/HTTP-API.md#delete-a-row).
+     * If the node knows the key's collection, it [deletes the row as the app does](docs/backend/HTTP-API.md#delete-a-row), which
+     * can be undone.
      */
     summary: 'Delete the values of all types, or of one type',
     query: {
       ...WRITE.query,
       cascade: {
         schema: BOOLEAN,
-        description:
-          'For a row: also delete its children, documents and files, and clear the references to it. With a trash: move it there.',
+        description: "Fail unless the node knows the row's collection, and so its children, documents and files.",
       },
       row: {
         schema: BOOLEAN,
-        description: 'For a row that is gone already: keep the edits that a device has yet to get back.',
+        description: 'The key is a row: move it to the trash, also if the node does not know its collection.',
       },
     },
     codes: WRITE_CODES,
@@ -567,7 +567,7 @@ function planOperation(writer: Writer, call: Call): () => Change {
 function planDelete(writer: Writer, call: Call): () => Change {
   const type = call.query.text<AskedType>('type');
   if (call.query.flag('cascade')) return writer.cascade(addressOf(call), type);
-  return call.query.flag('row') ? writer.removeRow(addressOf(call), type) : writer.remove(addressOf(call), type);
+  return call.query.flag('row') ? writer.deleteRow(addressOf(call), type) : writer.remove(addressOf(call), type);
 }
 
 function watch({ store, caller, query, headers, signal }: Call): Answer {

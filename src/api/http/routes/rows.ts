@@ -87,7 +87,10 @@ export const ROW_ROUTES: readonly Route[] = [
     query: {
       prefix: { schema: TEXT, description: 'Only keys that begin with this prefix.' },
       shallow: { schema: BOOLEAN, description: 'Leave out keys that have a slash after the prefix.' },
-      trashed: { schema: BOOLEAN, description: 'Only the rows that have the mark of the trash, a time in `~trashed`.' },
+      trashed: {
+        schema: BOOLEAN,
+        description: 'The rows in the trash instead, each with the time of its delete in `~trashed`.',
+      },
       ...FIELD,
       ...PAGE_PARAMETERS,
       reverse: CONTENT_PARAMETERS.reverse,
@@ -172,9 +175,9 @@ export const ROW_ROUTES: readonly Route[] = [
     method: 'POST',
     path: '/v1/rows/{key}',
     /**
-     * - **`op: "insert"`** sets the field `id`, and fails with `RowExists` (409) if this node has the row, also in the trash.
+     * - **`op: "insert"`** sets the field `id`, and fails with `RowExists` (409) if this node has the row. A deleted row's id is free.
      *   **`op: "update"`** writes nothing, and returns `isMissing`, if it does not. A `take` then fails with
-     *   `SoldOut`. Delete a row with `DELETE /v1/keys/{key}?type=map`.
+     *   `SoldOut`. Delete a row with `DELETE /v1/keys/{key}?row=true`.
      * - **An edit** is `{ field, type, op, value? }`: `set` or `delete` for a `register`, `add` for a `counter`,
      *   `add` or `take` for a `stock`, and `add` or `remove` for a `set`.
      * - **`positions`** lists `{ id, position }` for the manual order of this row and others of its collection. Without one,

@@ -169,4 +169,7 @@ export function checkKey(caller: Caller, key: string, isWrite: boolean, isOfPref
   throw new HearsayError('NotPermitted', text, { prefixes: isWrite ? writeRightsOf(token) : token.prefixes });
 }
 
+export const mayWrite = (caller: Caller, key: string): boolean =>
+  mayRead(caller, key) && (caller.token === null || coversKey(writableOf(caller.token), key));
+
 export const mayRead = ({ prefixes }: Caller, key: string): boolean => coversKey(prefixes, key);

@@ -17,6 +17,8 @@ import type { WaitOptions } from '../../../platform/system/waiters.ts';
 import type { SpacesStatus } from '../../types/status.ts';
 import type { FileAccess, TrashAccess } from '../../access/features.ts';
 import type { Catalog } from '../../../core/schema/catalog.ts';
+import type { SpaceAccess } from '../../access/contract.ts';
+import type { Write } from '../../../runtime/node/write.ts';
 
 export interface Feature {
   /** False keeps the space from becoming ready. */
@@ -73,6 +75,8 @@ export interface AgreementFeature extends Feature, AgreementCalls {
 export interface TrashFeature extends Feature, TrashAccess {
   /** The collections of the member's schema, and those that its program uses. */
   readonly catalog: Catalog;
+  /** Deletes a row with its cascade. Returns undefined if the catalog lacks its collection. */
+  deleteRow(host: SpaceAccess, key: string): Write | undefined;
 }
 
 /** The features that code outside the store uses. A space lacks those that do not work in it. */

@@ -17,11 +17,11 @@ import { isTrashMark, PURGED_SUFFIX, TRASHED, TRASHED_SUFFIX } from '../../../..
 import { removeRecord } from '../../../../crdts/types/register.ts';
 import { planCascade, stepsOf } from '../../../core/schema/cascade.ts';
 import type { Catalog, DescribedCollection, DescribedReference } from '../../../core/schema/catalog.ts';
-import { type DeleteSource, editsOfDelete, slicesOf } from '../../../core/schema/deleting.ts';
+import { editsOfDelete, slicesOf } from '../../../core/schema/deleting.ts';
 import { existsAt, isPurgedAt, registerAt } from '../../../core/schema/row-records.ts';
 import { newId } from '../../../platform/system/row-ids.ts';
 import { soon } from '../../../platform/system/timers.ts';
-import { storedChildren } from '../../http/data/rows/cascade.ts';
+import { storedChildren, deleteSourceOf } from '../../http/data/rows/cascade.ts';
 import type { LocalSpace } from '../space/local-space.ts';
 
 /** The notes that are read in one turn of the event loop. */
@@ -87,21 +87,13 @@ function convert(
   isPurged: boolean,
 ): void {
   const { host } = space;
-  const { engine } = space.replica;
-  const source: DeleteSource = {
-    entries: (path) => host.entries(path),
-    scan: (start, end, reverse) => host.scan(start, end, reverse),
-    nowMs: () => Date.now(),
-    wholeCounter: (path) => engine.read(path).entries,
-    markedBy: (id) => engine.marks.childrenOf(id),
-  };
   const root = { collection, id: nameAt(map, 0).slice(collection.name.length + 1) };
   const cascade = planCascade<DescribedReference>(root, (each) => catalog.referrersOf(each), 'rows');
   for (const _ of stepsOf(cascade, (referrer, id) => storedChildren(host, referrer, id)));
   const stamp = { kind: 'open', id: newId(), atMs: Date.now(), retentionMs: 0 } as const;
   const key = keyPrefixOf(map);
   const nothing = { seen: new Clock(), totals: [] };
-  const all = editsOfDelete(source, cascade, stamp);
+  const all = editsOfDelete(deleteSourceOf(host), cascade, stamp);
   // The fields that a purge has left are listed as unsaved by their devices.
   const edits = isPurged
     ? [

@@ -1,6 +1,7 @@
 /**
  * Tells a member's purger the retentions of its schema (src/core/replica/trash/purger.ts), and decides when to look through
- * the trash of 0.6.0. old-trash.ts does that, and is loaded only once the space has such a row.
+ * the trash of 0.6.0. old-trash.ts does that, and is loaded only once the space has such a row. It also deletes the rows of
+ * that schema for `store.delete`.
  */
 import { Catalog } from '../../../core/schema/catalog.ts';
 import { RETENTION_MS } from '../../../core/schema/deleting.ts';
@@ -9,6 +10,9 @@ import { idle, type Timer } from '../../../platform/system/timers.ts';
 import type { LocalSpace } from '../space/local-space.ts';
 import type { TrashFeature } from './feature.ts';
 import type { convertOldTrash } from './old-trash.ts';
+import type { SpaceAccess } from '../../access/contract.ts';
+import type { Write } from '../../../runtime/node/write.ts';
+import { editsOfRowDelete, writeSlices } from '../../http/data/rows/cascade.ts';
 
 /** How often the schema is compared with the last one, and the old trash is looked through. Each look reads all its notes. */
 const POLL_MS = { schema: 10_000, oldTrash: 60_000 } as const;
@@ -80,6 +84,13 @@ class Trash implements TrashFeature {
     this.#cached = undefined;
     if (this.#schemaTimer !== undefined) this.#space.replica.purger!.revisitAll();
     this.#scheduleConversion(0);
+  }
+
+  deleteRow(host: SpaceAccess, key: string): Write | undefined {
+    const { catalog } = this;
+    if (catalog.collectionAt(key) === undefined) return undefined;
+    const scope = { host: this.#space.host, catalogs: [catalog], mayWrite: () => true, isBlocking: true };
+    return writeSlices(host, editsOfRowDelete(scope, key));
   }
 
   pathsChanged(): void {

@@ -18,7 +18,7 @@ import type { SpaceFeatures, TrashFeature } from '../features/feature.ts';
 import { Skipped } from './relied-on.ts';
 import { Unwritten } from './unwritten.ts';
 import type { StoredRefusal } from '../../../core/cluster/notices.ts';
-import type { Subscriber } from '../../access/contract.ts';
+import { type Subscriber, type DeleteRow } from '../../access/contract.ts';
 import { HearsayError } from '../../../../crdts/errors/error.ts';
 import type { PendingRemovals } from '../../../core/replica/data/pending-removals.ts';
 import { attachImported } from '../../access/imported.ts';
@@ -84,6 +84,10 @@ export class SpaceContext {
   indexes: ApiIndexes | undefined;
   /** Undefined on a leaf. */
   trash: TrashFeature | undefined;
+  /** By the name of each collection that the program has used. */
+  readonly rowDeleters = new Map<string, DeleteRow>();
+  /** Where the store is open: returns the edits of the batch that is being composed. */
+  drafted = (): readonly Edit[] => [];
   /** Changes when the store moves to another tab. Undefined once it is destroyed. */
   observed: Observed | undefined;
   /** If true, every read finds nothing. */

@@ -13,6 +13,7 @@ import { positions } from '../../writes/positions.ts';
 import type { SpaceContext } from './context.ts';
 import type { WritingHost } from './store-host.ts';
 import { withShares } from './taking.ts';
+import { deleteRowAt } from './row-keys.ts';
 
 export interface HandleState {
   readonly isClosed: boolean;
@@ -95,6 +96,10 @@ export class ScopedHost implements WritingHost {
 
   write(edits: readonly Edit[], writeOptions?: ResolvedWriteOptions): Write {
     return this.#open.write(edits, this.#merged(writeOptions));
+  }
+
+  deleteRow(prefix: Path): Write | undefined {
+    return deleteRowAt(this, prefix);
   }
 
   removeUnder(prefix: Path, writeOptions?: ResolvedWriteOptions): Write {

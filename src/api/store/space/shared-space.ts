@@ -6,7 +6,7 @@ import type { Write } from '../../../runtime/node/write.ts';
 import type { FileAccess, TrashAccess } from '../../access/features.ts';
 import type { LocalItems, LocalState, Refusals, UnwrittenWork, Withheld } from '../../access/local.ts';
 import type { ReplicaReader } from '../../access/replica.ts';
-import type { SharedSpace, Subscriber } from '../../access/contract.ts';
+import { type SharedSpace, type Subscriber, type DeleteRow } from '../../access/contract.ts';
 import type { SpaceContext } from './context.ts';
 import { StoredState } from './local-state.ts';
 import { ObservedReader } from './observed-reader.ts';
@@ -45,6 +45,10 @@ export class SharedContext implements SharedSpace {
   subscribe(subscriber: Subscriber): void {
     this.#context.observer = this.#subscribers ??= new Subscribers(this.#context);
     this.#subscribers.add(subscriber);
+  }
+
+  declareRows(collection: string, deleter: DeleteRow): void {
+    this.#context.rowDeleters.set(collection, deleter);
   }
 
   relyOn(prefix: Path): void {

@@ -147,6 +147,8 @@ export class SpaceApi extends Handles<Write, WritingHost> {
    * Local reads see the deletion immediately. A large container is then removed in slices so that other work can run,
    * and the removal resumes at the next start after a crash or `close`. Awaiting the write waits for the whole removal.
    * Inside `batch`, deleting more than 10,000 records throws `BatchTooLarge`.
+   *
+   * The key of a row is deleted as by its collection, if this store has used that, or is a member whose schema has it.
    */
   override delete(key: string): Write {
     return super.delete(key);

@@ -41,6 +41,7 @@ import { isShortage } from '../../../../crdts/stocks/stock-records.ts';
 import type { SharedSpace, SpaceAccess } from '../../access/contract.ts';
 import { SharedContext } from './shared-space.ts';
 import { showRow } from '../../../../crdts/deletes/cover.ts';
+import { deleteRowAt } from './row-keys.ts';
 
 const NO_WRITE_OPTIONS: ResolvedWriteOptions = {};
 
@@ -120,6 +121,7 @@ export class StoreHost implements WritingHost {
       },
       lists: () => engine.lists,
     });
+    context.drafted = () => this.#drafting.draft?.edits ?? [];
   }
 
   entries(path: Path): readonly Entry[] {
@@ -207,6 +209,10 @@ export class StoreHost implements WritingHost {
 
   write(edits: readonly Edit[], writeOptions: ResolvedWriteOptions = this.#writeOptions): Write {
     return this.context.aroundWrite(edits, () => this.#write(edits, writeOptions));
+  }
+
+  deleteRow(prefix: Path): Write | undefined {
+    return deleteRowAt(this, prefix);
   }
 
   removeUnder(prefix: Path, writeOptions: ResolvedWriteOptions = this.#writeOptions): Write {

@@ -3,7 +3,6 @@ import type { Path } from '../../../../crdts/encoding/path.ts';
 import { isId } from '../../../../crdts/rows/row-layout.ts';
 import { belongingsAt } from '../../../core/schema/belongings.ts';
 import { type Cascade, planCascade, type Walk } from '../../../core/schema/cascade.ts';
-import type { Dependents } from '../../../core/schema/row-changes.ts';
 import { mapAt, type RecordSource } from '../../../core/schema/row-records.ts';
 import { nothingKnown, rowsIn, type RowSource } from '../../../core/schema/row-state.ts';
 import type { Definition, Reference } from '../schema/definition.ts';
@@ -47,12 +46,6 @@ export function belongingsOf(definition: Pick<Definition, 'name' | 'documents' |
 /** Plans the delete of a row, over the collections that are defined so far. */
 export const cascadeFrom = (collection: Definition, id: string, walk: Walk): Cascade<Reference> =>
   planCascade<Reference>({ collection, id }, ({ referrers }) => referrers, walk);
-
-export const dependentsOf = ({ documents, files, referrers }: Definition): Dependents => ({
-  documents,
-  files,
-  hasReferrers: referrers.length > 0,
-});
 
 /** Returns the test that a `RowReader` of the collection takes. */
 export const missingFor =

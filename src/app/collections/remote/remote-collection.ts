@@ -17,10 +17,10 @@ import { Positions } from '../../../../crdts/lists/positions.ts';
 import { editOf, type FieldEdit, isId, isRecordEdit, refuseTakes } from '../../../../crdts/rows/row-layout.ts';
 import type { Written } from '../../../api/types/responses.ts';
 import { withOwnSignal } from '../../../platform/system/abort.ts';
-import { checkedIds, newestFirst } from '../writing/trash.ts';
+import { checkedIds, forceIn, newestFirst, type PurgeOptions } from '../writing/trash.ts';
 import { sendInGroups } from '../../../api/text/purge-groups.ts';
-import { hasDependents, notInTrash } from '../../../core/schema/row-changes.ts';
-import type { Definition } from '../schema/definition.ts';
+import { notInTrash } from '../../../core/schema/deleting.ts';
+import { type Definition, type Reference } from '../schema/definition.ts';
 import { idToInsert, insertEdits, invalidId, updateEdits } from '../writing/edits.ts';
 import type { Fields, Input, NumberName, Patch, Row, UniqueName } from '../schema/fields.ts';
 import { type Include, type Including, type Nothing, plansOfInclude, type RowWith } from '../queries/include.ts';
@@ -36,12 +36,11 @@ import {
   type QueryOptions,
   whereIn,
 } from '../queries/query-plan.ts';
-import { canHave, dependentsOf } from '../relations/relations.ts';
+import { canHave } from '../relations/relations.ts';
 import { RemoteRelations } from './remote-relations.ts';
 import { RemoteTable } from './remote-table.ts';
 import { snapshotOfOptions, snapshotOfRow } from './snapshot.ts';
 import type { Problem, TrashedRow } from '../reading/rows.ts';
-import { invalidOption } from '../queries/sorting.ts';
 import { ExactSum } from '../queries/sum.ts';
 import { warnOfUndefined } from '../queries/undefined-filter.ts';
 import type { Duplicate } from '../relations/unique.ts';
@@ -54,6 +53,9 @@ import type {
   RemoteRows,
   RowWritten,
 } from '../../../api/client/index.ts';
+import type { Outline } from '../../../api/types/outline.ts';
+import { addToGroup } from '../../../../crdts/ordered/groups.ts';
+import { isCascading } from '../../../core/schema/row-state.ts';
 
 /** A `Client`, one of its spaces, or a session. */
 export interface Remote {
@@ -191,7 +193,7 @@ export class RemoteCollection<F extends Fields> extends Opaque {
   readonly duplicates = async (options?: ListOptions): Promise<readonly Duplicate<Row<F>>[]> =>
     (await this.#relations(options).duplicates(this.definition)) as readonly Duplicate<Row<F>>[];
 
-  /** Returns the rows in the trash, the latest delete first, as `Collection.trashed` does. Throws `InvalidOption`. */
+  /** Returns the rows in the trash, the latest delete first, as `Collection.trashed` does. */
   readonly trashed = async (options?: ListOptions): Promise<readonly TrashedRow<Row<F>>[]> => {
     const found = await this.#table.trashed(this.#rows, options);
     found.sort(newestFirst);
@@ -272,20 +274,19 @@ export class RemoteCollection<F extends Fields> extends Opaque {
     return { id, key: this.#table.keyOf(id), type: 'row', op: 'update', edits };
   };
 
-  /** Returns the delete of a row as an operation for `client.batch`. It writes nothing. Throws `InvalidRow` for an invalid id, and `InvalidOption` if the delete needs `toCascade`. */
+  /** Returns the delete of a row as an operation for `client.batch`. It writes nothing. Throws `InvalidRow` for an invalid id. */
   readonly toDelete = (id: string): RowOperation => {
     if (!isId(id)) throw invalidId(this.definition);
-    if (this.#hasTrash) return this.#operation('trash', id);
-    if (hasDependents(dependentsOf(this.definition)))
-      throw invalidOption(`A row of ${this.definition.name} may have children, documents or files. Use toCascade().`);
-    return this.#operation('delete', id);
+    const { trash, referrers, documents, files } = this.definition;
+    // The two differ only on a member of 0.6.0.
+    const operation = this.#operation(trash === undefined ? 'delete' : 'trash', id);
+    const isPlain = trash === undefined && referrers.length + documents.length + files.length === 0;
+    return isPlain ? operation : { ...operation, outline: outlineFrom(this.definition) };
   };
 
-  /** Returns all operations of `delete` for `client.batch`. It writes nothing. Throws `BatchTooLarge`. */
-  readonly toCascade = async (id: string, options?: ListOptions): Promise<BatchOperation[]> => {
-    if (!isId(id)) return [];
-    return this.#hasTrash ? [this.toDelete(id)] : this.#relations(options).cascade(this.definition, id);
-  };
+  /** Like `toDelete`, as a list. It is empty for an invalid id. */
+  readonly toCascade = async (id: string, _options?: ListOptions): Promise<BatchOperation[]> =>
+    isId(id) ? [this.toDelete(id)] : [];
 
   /**
    * Changes the given fields in one batch, as `Collection.update` does. If there is no such row, the result has `isMissing`,
@@ -323,22 +324,15 @@ export class RemoteCollection<F extends Fields> extends Opaque {
     });
   };
 
-  /**
-   * Deletes a row with all its fields, also those that the schema does not know. It wins over a concurrent update. The same batch
-   * deletes the row's declared documents and files, and cascades or clears the references to it. Throws `BatchTooLarge`.
-   *
-   * If the collection has a trash, it only marks the row. That hides it with all that cascades from it.
-   */
+  /** Deletes a row with its cascade, as `Collection.delete` does. It hides what the member has, and `restore` brings that back. */
   readonly delete = async (id: string, options: WriteOptions = {}): Promise<Written> => {
     if (!isId(id)) return { dots: [] };
-    if (this.#hasTrash) return this.#rows.batch([this.toDelete(id)], options);
-    if (!hasDependents(dependentsOf(this.definition))) return this.#rows.delete(this.#table.keyOf(id), options);
-    return this.#inOneSession(options, async (rows, copied) =>
-      rows.batch(await this.#relations(waitOf(copied), rows).cascade(this.definition, id), copied),
-    );
+    const operation = this.toDelete(id);
+    if (operation.outline === undefined) return this.#rows.delete(operation.key, options);
+    return this.#rows.batch([operation], options);
   };
 
-  /** Takes a row out of the trash, as `Collection.restore` does. Throws `NotFound` if it was purged, and `InvalidOption`. */
+  /** Takes a row out of the trash, as `Collection.restore` does. Throws `NotFound` if it was purged, and `InvalidRow`. */
   readonly restore = async (id: string, options: WriteOptions = {}): Promise<Written> => {
     try {
       if (canHave(this.definition, id)) return await this.#rows.batch([this.#operation('restore', id)], options);
@@ -349,10 +343,10 @@ export class RemoteCollection<F extends Fields> extends Opaque {
     throw notInTrash(this.definition.name, id);
   };
 
-  /** Deletes a row of the trash for good, as `Collection.purge` does. It does nothing to any other row. Throws `InvalidOption`. */
-  readonly purge = async (id: string, options: WriteOptions = {}): Promise<Written> => {
-    if (!canHave(this.definition, id)) return { dots: [] };
-    return this.#purge([id], options);
+  /** Erases a deleted row, as `Collection.purge` does. It does nothing to any other row. Throws `InvalidOption`. */
+  readonly purge = async (id: string, options: WriteOptions & PurgeOptions = {}): Promise<Written> => {
+    const force = forceIn({ force: options.force });
+    return canHave(this.definition, id) ? this.#purge([id], force, options) : { dots: [] };
   };
 
   /**
@@ -361,17 +355,18 @@ export class RemoteCollection<F extends Fields> extends Opaque {
    */
   readonly purgeMany = async (
     ids: readonly string[],
-    options: Omit<WriteOptions, 'operationId'> = {},
+    options: Omit<WriteOptions, 'operationId'> & PurgeOptions = {},
   ): Promise<Written[]> => {
     const possible = checkedIds(ids).filter((id) => canHave(this.definition, id));
-    const shared = snapshotOfOptions(options);
-    return sendInGroups(possible, (group) => this.#purge(group, shared));
+    const [force, shared] = [forceIn({ force: options.force }), snapshotOfOptions(options)];
+    return sendInGroups(possible, (group) => this.#purge(group, force, shared));
   };
 
-  #purge(ids: readonly string[], options: WriteOptions): Promise<Written> {
-    const dependents = dependentsOf(this.definition);
+  #purge(ids: readonly string[], force: boolean, options: WriteOptions): Promise<Written> {
+    const { documents, files, referrers } = this.definition;
+    const dependents = { documents, files, hasReferrers: referrers.length > 0 };
     return this.#rows.batch(
-      ids.map((id) => ({ ...this.#operation('purge', id), dependents })),
+      ids.map((id) => ({ ...this.#operation('purge', id), dependents, ...(force && { force }) })),
       options,
     );
   }
@@ -387,10 +382,6 @@ export class RemoteCollection<F extends Fields> extends Opaque {
 
   #operation(op: RowOperation['op'], id: string): RowOperation {
     return { id, key: this.#table.keyOf(id), type: 'row', op };
-  }
-
-  get #hasTrash(): boolean {
-    return this.definition.trash !== undefined;
   }
 
   #relations(options: ListOptions | undefined, rows = this.#rows): RemoteRelations {
@@ -417,6 +408,28 @@ export class RemoteCollection<F extends Fields> extends Opaque {
       return { id: each, position };
     });
   }
+}
+
+/** Returns the collections that the delete of a row may change. Only the references that it follows are listed. */
+function outlineFrom(root: Definition): Outline {
+  const deleted = new Set([root]);
+  const references = new Map<Definition, Reference[]>([[root, []]]);
+  for (const parent of deleted)
+    for (const reference of parent.referrers) {
+      addToGroup(references, reference.child, reference);
+      if (isCascading(reference)) deleted.add(reference.child);
+    }
+  return Array.from(references, ([{ name, trash, documents, files }, followed]) => ({
+    name,
+    retentionMs: trash?.retentionMs,
+    documents,
+    files,
+    references: followed.map(({ column, parent, onDelete }) => ({
+      field: column.storedName,
+      collection: parent.name,
+      onDelete,
+    })),
+  }));
 }
 
 const waitOf = ({ timeoutMs, signal }: ListOptions): ListOptions => ({ timeoutMs, signal });

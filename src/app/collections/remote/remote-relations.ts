@@ -1,11 +1,10 @@
 /**
- * What references and unique fields add to a collection over HTTP. Each function follows that of a store: includes.ts, unique.ts,
- * constraints.ts and row-delete.ts. They take several requests, which are no snapshot.
+ * What references and unique fields add to a collection over HTTP. Each function follows that of a store: includes.ts, unique.ts
+ * and constraints.ts. They take several requests, which are no snapshot.
  */
-import { hasCode, overLimit } from '../../../../crdts/errors/error.ts';
+import { hasCode } from '../../../../crdts/errors/error.ts';
 import { addToGroup } from '../../../../crdts/ordered/groups.ts';
 import type { FieldEdit } from '../../../../crdts/rows/row-layout.ts';
-import { belongingKeysAt } from '../../../core/schema/belongings.ts';
 import {
   cycleIssue,
   formsTree,
@@ -22,7 +21,6 @@ import { invalidRow, registerOf } from '../writing/edits.ts';
 import { isSame } from '../schema/equality.ts';
 import type { IncludePlan } from '../queries/include.ts';
 import { planOf, type QueryPlan, withCondition } from '../queries/query-plan.ts';
-import { cascadeFrom } from '../relations/relations.ts';
 import { FetchedRows, missingParents } from './remote-parents.ts';
 import { RemoteTable } from './remote-table.ts';
 import type { AnyRow } from '../reading/rows.ts';
@@ -31,9 +29,6 @@ import { claimsPlan, type Duplicate } from '../relations/unique.ts';
 import { groupOf, keyIn, valuesIn, writtenIn, writtenValues } from '../relations/unique-groups.ts';
 import type { Issue } from '../schema/validation.ts';
 import type { BatchOperation, RowOperation, ReadOptions, RemoteRows } from '../../../api/client/index.ts';
-
-/** That of `POST /v1/batch`. */
-const OPERATIONS_MAX = 1_000;
 
 /** Returns the table of a collection, which remembers what it has shown. */
 export type TableOf = (definition: Definition) => RemoteTable;
@@ -179,42 +174,6 @@ export class RemoteRelations {
       (row) => row.id !== id && agrees({ ...valuesIn(group, row), ...pending.get(row.id) }),
     )?.id;
   }
-
-  /** Returns the operations that delete a row with what belongs to it. Throws `BatchTooLarge`. */
-  async cascade(root: Definition, rootId: string): Promise<BatchOperation[]> {
-    const { exists } = await this.#tableOf(root).target(this.#rows, rootId, this.#options);
-    const { searches, deleted, cleared } = cascadeFrom(root, rootId, exists ? 'groups' : 'none');
-    for (const { referrer, parentIds, add } of searches) {
-      const { child, column } = referrer;
-      const plan = childrenPlan(planOf(child, {}), referrer, parentIds);
-      // Only the reference is decoded, so a child with another invalid field is found too.
-      const table = new RemoteTable(child, 'stored', new Map([[column.name, column]]));
-      await ifReadable(
-        table.forEach(this.#rows, plan, this.#options, ({ id, row }) => add(id, row[column.name] as string)),
-      );
-      checkSize(Math.max(deleted.size, cleared().length));
-    }
-    const operations = cleared().map(
-      ({ key, referrer, parentId }): BatchOperation => ({
-        key,
-        fields: [referrer.column.storedName],
-        type: 'register',
-        op: 'delete',
-        value: parentId,
-      }),
-    );
-    const push = (operation: BatchOperation): void => checkSize(operations.push(operation));
-    for (const [key, { collection, id }] of deleted) {
-      push({ id, key, type: 'row', op: 'delete' });
-      // The documents and files of a row that is gone already are left to the leaf that lists them as unsaved.
-      if (!exists) break;
-      const { documents, files } = belongingKeysAt(key, collection);
-      for (const document of documents) push({ key: document, op: 'delete' });
-      for (const folder of files)
-        for await (const file of this.#rows.keys(folder, this.#options)) push({ key: file, op: 'delete' });
-    }
-    return operations;
-  }
 }
 
 /** Returns a source whose registers are as the operations leave them. */
@@ -225,16 +184,6 @@ function afterOperations(source: RowSource, operations: readonly RowOperation[])
     return last === undefined ? source.register(key, storedName) : last.value;
   };
   return { ...source, register };
-}
-
-function checkSize(count: number): void {
-  if (count <= OPERATIONS_MAX) return;
-  throw overLimit(
-    'BatchTooLarge',
-    'The number of keys that the delete changes',
-    OPERATIONS_MAX,
-    'delete children first',
-  );
 }
 
 /** Returns the plan for all children of the parents, without a limit. */
@@ -254,17 +203,17 @@ async function ifReadable<Result>(read: Promise<Result>): Promise<Result | undef
   }
 }
 
-/** Returns the values that the operations give to a group, by the id of the row. A delete or purge empties all fields. */
+/** Returns the values that the operations give to a group, by the id of the row. A delete empties all fields. */
 function pendingValues(definition: Definition, group: Group, operations: readonly RowOperation[]): Map<string, Values> {
   const prefix = `${definition.name}/`;
   const pending = new Map<string, Values>();
   for (const { key, op, edits = [] } of operations) {
     if (!key.startsWith(prefix) || key.includes('/', prefix.length)) continue;
-    // A row keeps its values in the trash.
-    if (op === 'trash' || op === 'restore') continue;
+    // The member checks the values that a restore brings back.
+    if (op === 'purge' || op === 'restore') continue;
     const id = key.slice(prefix.length);
     const written =
-      op === 'delete' || op === 'purge' ? valuesIn(group, {}) : writtenValues(definition, group, op, edits);
+      op === 'delete' || op === 'trash' ? valuesIn(group, {}) : writtenValues(definition, group, op, edits);
     if (Object.keys(written).length > 0) pending.set(id, { ...pending.get(id), ...written });
   }
   return pending;

@@ -30,6 +30,7 @@ import {
 } from '../reading/rows.ts';
 import { compareRaw } from '../queries/sorting.ts';
 import type { ReadOptions, ListedRow, RemoteRows, RowPageOptions } from '../../../api/client/index.ts';
+import { RETENTION_MS } from '../../../core/schema/deleting.ts';
 
 /** The readings (readings.ts) of the rows that were read longest ago are forgotten beyond this number. */
 const READINGS_ROWS_MAX = 10_000;
@@ -56,8 +57,9 @@ export class RemoteTable {
   readonly #shows: 'shown' | 'stored';
   #isQuiet = false;
 
-  /** With 'stored', it also returns orphans and the rows that a trash hides, and references as they are stored. It reads only `columns`. */
-  constructor(definition: Definition, shows: 'shown' | 'stored' = 'shown', columns = definition.columns) {
+  /** With 'stored', it also returns orphans and the rows that a trash hides, and references as they are stored. */
+  constructor(definition: Definition, shows: 'shown' | 'stored' = 'shown') {
+    const { columns } = definition;
     this.#shows = shows;
     this.#definition = definition;
     this.#shape = { columns, trash: definition.trash };
@@ -96,8 +98,11 @@ export class RemoteTable {
   /** Returns the rows that a restore would show, in any order. The node reads the mark of every row. */
   async trashed(rows: RemoteRows, options: ReadOptions = {}): Promise<TrashedRow<AnyRow>[]> {
     const found: TrashedRow<AnyRow>[] = [];
-    for await (const page of this.#pages(rows, { ...withOwnSignal(options), fields: this.#fields, isTrashed: true }))
-      for (const { trashed } of await this.#shown(rows, page, options)) if (trashed !== undefined) found.push(trashed);
+    const shape = { ...this.#shape, trash: { retentionMs: RETENTION_MS } };
+    const fields = [...this.#fields, TRASHED];
+    for await (const page of this.#pages(rows, { ...withOwnSignal(options), fields, isTrashed: true }))
+      for (const { trashed } of await this.#decoded(rows, page, options, shape))
+        if (trashed !== undefined) found.push(trashed);
     return found;
   }
 
@@ -290,9 +295,14 @@ export class RemoteTable {
     return found;
   }
 
-  async #decoded(rows: RemoteRows, page: readonly ListedRow[], options: ReadOptions | undefined): Promise<StoredRow[]> {
+  async #decoded(
+    rows: RemoteRows,
+    page: readonly ListedRow[],
+    options: ReadOptions | undefined,
+    shape = this.#shape,
+  ): Promise<StoredRow[]> {
     const { isMissing, isInTrash } = await this.#missingFor(rows, page, options);
-    const reader = new RowReader(this.#shape, this.#readings, isMissing, isInTrash);
+    const reader = new RowReader(shape, this.#readings, isMissing, isInTrash);
     return page.flatMap((listed) => this.#decode(reader, listed) ?? []);
   }
 

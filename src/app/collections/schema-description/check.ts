@@ -30,8 +30,6 @@ export interface SchemaCheck {
   /** The number of rows that were read. */
   readonly rowCount: number;
   readonly changes: readonly SchemaChange[];
-  /** Advice on the schema itself, such as a collection that needs the option `trash`. Absent if there is none. */
-  readonly warnings?: readonly string[];
 }
 
 export interface CheckSchemaOptions {

@@ -9,10 +9,11 @@ import type { CollectionDescription, FieldDescription } from '../../../core/sche
 import { hasKind, misfitOf, nameOfType } from '../../../core/schema/value-types.ts';
 import { isSubtype } from './subtypes.ts';
 import { retentionText } from './text.ts';
+import { RETENTION_MS } from '../../../core/schema/deleting.ts';
 
 /** Which stored rows a difference concerns. */
 export type Probe =
-  | { readonly type: 'all' | 'trashed' }
+  | { readonly type: 'all' }
   | { readonly type: 'filled' | 'empty' | 'invalid' | 'orphaned'; readonly field: FieldDescription }
   | { readonly type: 'duplicate'; readonly names: readonly string[] };
 
@@ -37,7 +38,7 @@ export function differencesOf(before: CollectionDescription | undefined, next: D
   return [
     ...next.fields.flatMap((field) => ofField(before, field)),
     ...after.uniques.flatMap((names) => ofUnique(before, after, names)),
-    ...(before === undefined ? [] : [...ofRemovedParts(before, after), ...ofTrash(before, after)]),
+    ...(before === undefined ? [] : [...ofRemovedParts(before, after), ...ofRetention(before, after)]),
   ];
 }
 
@@ -172,19 +173,11 @@ function ofUnique(
   ];
 }
 
-function ofTrash({ trash: old }: CollectionDescription, { trash }: CollectionDescription): Difference[] {
-  const warn = (message: string): Difference[] => [{ message, harm: 'warning', probe: { type: 'trashed' } }];
-  if (old === undefined)
-    return trash === undefined
-      ? []
-      : warn(
-          'It gets a trash. An older app still shows trashed rows, and its delete erases a row for good. Rows from an earlier trash are hidden again.',
-        );
-  if (trash === undefined)
-    return warn('Its trash is removed. The rows in the trash show again, with their children. Purge them first.');
-  if (trash.retentionMs >= old.retentionMs) return [];
-  const [from, to] = [retentionText(old.retentionMs), retentionText(trash.retentionMs)];
-  return warn(`Its trash keeps rows for ${to}, instead of ${from}. Members purge those that have been there longer.`);
+function ofRetention(before: CollectionDescription, after: CollectionDescription): Difference[] {
+  const [fromMs, toMs] = [before.trash?.retentionMs ?? RETENTION_MS, after.trash?.retentionMs ?? RETENTION_MS];
+  if (toMs >= fromMs) return [];
+  const message = `Its trash keeps rows for ${retentionText(toMs)}, instead of ${retentionText(fromMs)}. Members purge those that have been there longer.`;
+  return [{ message, harm: 'warning' }];
 }
 
 function ofRemovedParts(before: CollectionDescription, after: CollectionDescription): Difference[] {

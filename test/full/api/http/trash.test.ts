@@ -17,12 +17,15 @@ import {
   unique,
 } from '../../../../src/app/collections/index.ts';
 import { afterEachTidy, openStore, QUICK, temporaryDir } from '../../../support/stores.ts';
+import { accessOf } from '../../../../src/api/access/contract.ts';
+import { generateKey } from '../../../../src/index.ts';
+import { collect } from '../../../support/collect.ts';
 
 afterEachTidy();
 
 const DAY_MS = 86_400_000;
 const trash = { retentionMs: 30 * DAY_MS };
-const projects = defineCollection('projects', { name: unique('') }, { trash, documents: ['notes'] });
+const projects = defineCollection('projects', { name: unique('') }, { documents: ['notes'] });
 const tasks = defineCollection(
   'tasks',
   { title: '', project: ref(projects, { onDelete: 'cascade' }) },
@@ -35,7 +38,13 @@ const ALL = [projects, tasks, comments, pins];
 const yes = () => true;
 const OPEN = { insert: yes, update: yes, delete: yes };
 
-async function memberWith(source: 'rules' | 'a push' | 'nowhere', mayDelete: (request: object) => boolean = yes) {
+type Member = Awaited<ReturnType<typeof memberWith>>;
+
+async function memberWith(
+  source: 'rules' | 'a push' | 'nowhere',
+  mayDelete: (request: object) => boolean = yes,
+  key?: string,
+) {
   const rules = [
     rowRules(projects, { ...OPEN, delete: mayDelete }),
     rowRules(tasks, OPEN),
@@ -49,10 +58,11 @@ async function memberWith(source: 'rules' | 'a push' | 'nowhere', mayDelete: (re
     listen: { port: 0 },
     pace: QUICK,
     validate,
+    key,
     backups: { dir: backups },
   });
   const url = `http://127.0.0.1:${store.port}`;
-  const client = new Client(url);
+  const client = new Client(url, { token: key && (await store.createToken({ name: 'admin', mode: 'admin' })) });
   if (source === 'a push') await pushSchema(client, ALL);
   for (const id of ['a', 'b']) {
     await collection(client, projects).insert({ id, name: id });
@@ -77,7 +87,7 @@ async function memberWith(source: 'rules' | 'a push' | 'nowhere', mayDelete: (re
       for (const spy of spies) spy.mockRestore();
     }
   };
-  return { store, client, put, stored, command };
+  return { store, url, client, put, stored, command };
 }
 
 describe.each(['rules', 'a push', 'nowhere'] as const)('a client, with a schema from %s', (source) => {
@@ -90,7 +100,7 @@ describe.each(['rules', 'a push', 'nowhere'] as const)('a client, with a schema 
         expect(await remote.get('a')).toEqual(local.get('a'));
         expect(await remote.count()).toBe(counts[at]);
         expect(await remote.problems()).toEqual([]);
-        if (each.trash) expect(await remote.trashed()).toEqual(local.trashed.get());
+        expect(await remote.trashed()).toEqual(local.trashed.get());
       }
       const where = { title: 'Dig' };
       expect(await collection(client, tasks).count({ where })).toBe(counts[1]);
@@ -101,13 +111,31 @@ describe.each(['rules', 'a push', 'nowhere'] as const)('a client, with a schema 
     await client.batch(await collection(client, projects).toCascade('a'));
     await expectCounts(1, 1, 1, 2);
     expect(await collection(client, projects).trashed()).toMatchObject([{ row: { id: 'a', name: 'a' } }]);
-    await collection(client, tasks).restore('a');
-    await collection(client, tasks).update('a', { title: 'Dig' });
-    await collection(client, comments).update('a', { text: 'Deep' });
-    await expectCounts(1, 1, 1, 2);
     await collection(client, projects).restore('a');
+    await expectCounts(2, 1, 1, 2);
+    expect(await collection(client, pins).get('a')).toEqual({ id: 'a', project: 'a' });
+    await collection(client, tasks).restore('a');
     await expectCounts(2, 2, 2, 2);
-    expect(await collection(client, comments).get('a')).toMatchObject({ text: 'Deep' });
+  });
+
+  test('reuses the id and the unique value of a deleted row, without its children', async () => {
+    const { client } = await memberWith(source);
+    await client.register('projects/a/notes').set('text');
+    await collection(client, projects).delete('a');
+    await collection(client, projects).insert({ id: 'a', name: 'a' });
+    expect(await collection(client, comments).count()).toBe(1);
+    expect(await collection(client, pins).get('a')).toEqual({ id: 'a' });
+    expect(await client.register('projects/a/notes').get()).toBeUndefined();
+    expect(await collection(client, projects).trashed()).toEqual([]);
+  });
+
+  test('deletes the children that its own batch has inserted', async () => {
+    const { client } = await memberWith(source);
+    const child = await collection(client, tasks).toInsert({ id: 'c', project: 'a' });
+    await client.batch([child, collection(client, projects).toDelete('a')]);
+    expect(await client.rows.get('tasks/c')).toMatchObject({ fields: [] });
+    await collection(client, projects).restore('a');
+    expect(await collection(client, tasks).count()).toBe(3);
   });
 
   test('gets the errors of a store', async () => {
@@ -121,12 +149,9 @@ describe.each(['rules', 'a push', 'nowhere'] as const)('a client, with a schema 
           ({ code, message }: Error & { code: string }) => `${code} ${message}`,
         );
     const calls: ((owner: typeof client) => unknown)[] = [
-      (owner) => collection(owner, projects).insert({ id: 'a' }),
-      (owner) => collection(owner, projects).insert({ name: 'a' }),
       (owner) => collection(owner, comments).insert({ task: 'a' }),
       (owner) => collection(owner, projects).restore('gone'),
-      (owner) => collection(owner, comments).restore('a'),
-      (owner) => collection(owner, comments).purge('a'),
+      (owner) => collection(owner, projects).purge('a', { force: 1 as never }),
     ];
     for (const call of calls) {
       const expected = await errorOf(() => call(store as never));
@@ -136,7 +161,7 @@ describe.each(['rules', 'a push', 'nowhere'] as const)('a client, with a schema 
   });
 
   test('purges only a trashed row, with its documents', async () => {
-    const { store, client, stored } = await memberWith(source);
+    const { store, client } = await memberWith(source);
     const rows = collection(client, projects);
     await store.register('projects/a/notes').set('text');
     expect((await rows.purge('a')).dots).toEqual([]);
@@ -145,66 +170,157 @@ describe.each(['rules', 'a push', 'nowhere'] as const)('a client, with a schema 
     expect(await client.key('projects/a/notes').register().get()).toBeUndefined();
     await expect(rows.restore('a')).rejects.toMatchObject({ code: 'NotFound' });
     expect(await collection(client, comments).count()).toBe(1);
-    // A member that knows the schema is removing the children by now.
-    if (source !== 'nowhere') return;
-    expect(await stored('projects/a')).toEqual({ '~purged': true });
-    expect(await collection(client, comments).problems()).toEqual([]);
-    await expect(rows.insert({ id: 'a' })).rejects.toMatchObject({ code: 'RowExists' });
+    expect(await rows.trashed()).toEqual([]);
+    await rows.insert({ id: 'a' });
+    expect(await collection(client, comments).count()).toBe(1);
+  });
+
+  test('has the children erased at once by a forced purge', async () => {
+    const { store, client } = await memberWith(source);
+    await collection(client, projects).delete('a');
+    await collection(client, projects).purge('a', { force: true });
+    await expect.poll(() => [...accessOf(store).shared.replica!.markedKeys('')]).toEqual([]);
   });
 });
 
 describe.each(['rules', 'a push'] as const)('a script, with a schema from %s', (source) => {
-  test('cannot write a whole row that a trash would hide, or remove the mark by accident', async () => {
-    const { client, put, stored, command } = await memberWith(source);
-    expect(await command('del', 'projects/a', '--cascade')).toContain('"projects/a" is in the trash');
-    const before = await stored('projects/a');
-    const importRow = (name: string, row: object) => {
-      const file = join(temporaryDir(), 'rows.json');
-      writeFileSync(file, JSON.stringify([row]));
-      return command('import', file, '--collection', name);
-    };
+  const importRow = (command: (...words: string[]) => Promise<string>, name: string, row: object) => {
+    const file = join(temporaryDir(), 'rows.json');
+    writeFileSync(file, JSON.stringify([row]));
+    return command('import', file, '--collection', name);
+  };
+
+  test.each([
+    ['DELETE', ({ client }) => client.key('projects/a').delete()],
+    ['the clear of a map', ({ client }) => client.map('projects/a').clear()],
+    ['a batch', ({ client }) => client.batch([{ key: 'projects/a', op: 'delete' }])],
+    ['the command', ({ command }) => command('del', 'projects/a')],
+    ['store.delete', ({ store }) => store.delete('projects/a')],
+    ['a view', ({ store }) => store.with({ w: 'one' }).map('projects/a').clear()],
+    ['a batch of a store', ({ store }) => store.batch(() => store.delete('projects/a'))],
+    [
+      'the cascade of a 0.6.0 client',
+      ({ client }) =>
+        client.batch([
+          { key: 'pins/a', fields: ['project'], type: 'register', op: 'delete', value: 'a' },
+          { key: 'projects/a', type: 'row', op: 'delete' },
+          { key: 'projects/a/notes', op: 'delete' },
+          { key: 'tasks/a', type: 'row', op: 'delete' },
+          { key: 'comments/a', type: 'row', op: 'delete' },
+        ]),
+    ],
+  ] as [string, (member: Member) => PromiseLike<unknown>][])('%s hides a row until a restore', async (_, remove) => {
+    const member = await memberWith(source);
+    const { store, client } = member;
+    await store.register('projects/a/notes').set('text');
+    const keys = [...store.keys()];
+    await remove(member);
+    expect([...store.keys()].filter((key) => key.includes('/a'))).toEqual(['pins/a']);
+    await expect(client.request('GET', '/v1/keys/projects/a')).rejects.toMatchObject({ code: 'NotFound' });
+    await collection(client, projects).restore('a');
+    expect([[...store.keys()], store.map('pins/a').get('project')]).toEqual([keys, 'a']);
+  });
+
+  test('writes and imports over a deleted row, but not under it', async () => {
+    const { client, put, command } = await memberWith(source);
+    expect(await command('del', 'projects/a')).toContain('"projects/a" is in the trash');
     const refused = [
-      () => put('projects/a', { name: 'new' }),
-      () => put('projects/a', { id: 'a' }, { type: 'map', merge: true }),
-      () => put('projects/a', { '~trashed': false }, { type: 'map', merge: true }),
-      () => put('projects/c', { name: 'c', '~trashed': 1 }),
-      () => put('tasks/a', { project: 'a' }),
       () => put('comments/c', { task: 'a' }),
       () => put('tasks/b', 'a', { field: 'project' }),
-      () => put('pins/b', 'a', { field: 'project' }),
-      () => put('projects/c', { name: 'a' }),
-      () => importRow('projects', { id: 'a', name: 'new' }),
-      () => importRow('tasks', { id: 'c', project: 'a' }),
+      () => importRow(command, 'tasks', { id: 'c', project: 'a' }),
     ];
-    for (const write of refused) await expect(write(), String(write)).rejects.toThrow(/in the trash/);
-    expect((await put('projects/a', before)).warnings).toEqual([expect.stringContaining('in the trash')]);
-    expect(await stored('projects/a')).toEqual(before);
-    expect((await put('comments/a', 'Deep', { field: 'text' })).warnings).toEqual([expect.stringContaining('trash')]);
-    expect((await put('tasks/a', 'b', { field: 'project' })).warnings).toBeUndefined();
-    expect(await collection(client, comments).get('a')).toMatchObject({ text: 'Deep' });
+    for (const write of refused) await expect(write(), String(write)).rejects.toThrow(/no row|deleted/);
+    await put('projects/a', { name: 'a' });
+    await command('del', 'projects/a');
+    await importRow(command, 'projects', { id: 'a', name: 'a' });
+    expect(await collection(client, projects).get('a')).toEqual({ id: 'a', name: 'a' });
+    expect(await collection(client, tasks).count()).toBe(1);
+  });
+
+  test('cannot restore a row whose parent is missing, or whose unique value is taken', async () => {
+    const { client, put } = await memberWith(source);
+    await collection(client, tasks).delete('a');
+    await collection(client, projects).delete('a');
+    await put('projects/c', { name: 'a' });
+    await expect(collection(client, tasks).restore('a')).rejects.toThrow(/no row/);
+    await expect(collection(client, projects).restore('a')).rejects.toThrow(/another row has/);
+    await client.key('projects/c').delete();
+    await collection(client, projects).restore('a');
+    await expect(put('projects/d', { name: 'a' })).rejects.toThrow(/another row has/);
   });
 
   test('lists, exports, restores and purges with commands', async () => {
-    const { client, stored, command } = await memberWith(source);
+    const { client, command } = await memberWith(source);
     await command('del', 'projects/a', '--cascade');
     expect(await command('trash', 'ls', 'projects')).toMatch(/^projects\/a\t\d{4}-.*\t\{"name":"a"\}\n$/);
-    await expect(command('trash', 'ls', 'comments')).rejects.toThrow(/no collection/);
-    await expect(command('trash', 'purge', 'comments/a')).rejects.toThrow(/no collection/);
-    for (const name of ['projects', 'comments']) {
-      const text = await command('export', '--collection', name);
-      expect(text).toContain('1 row that a trash hides');
-      expect(text).not.toMatch(/"a"|missing/);
-    }
+    expect(await command('trash', 'ls', 'comments')).toContain('The trash is empty');
+    await expect(command('trash', 'ls', 'coments')).rejects.toThrow(/no collection/);
+    for (const name of ['projects', 'comments'])
+      expect(await command('export', '--collection', name)).not.toMatch(/"a"|missing/);
     expect(await command('export', '--collection', 'pins')).toContain('{"id":"a"}');
     await command('trash', 'restore', 'projects/a');
     expect(await collection(client, comments).count()).toBe(2);
     expect(await command('trash', 'purge', 'projects/a')).toContain('is not in the trash');
-    await command('del', 'projects/a', '--cascade');
-    await command('trash', 'purge', 'projects/a');
-    expect(await stored('projects/a')).not.toHaveProperty('id');
-    // Without the flag of the purge, the task would be an orphan.
-    expect(await command('export', '--collection', 'tasks')).not.toContain('missing');
+    await command('del', 'projects/a');
+    await command('trash', 'purge', 'projects/a', '--force');
+    expect(await command('trash', 'ls', 'projects')).toContain('The trash is empty');
   });
+});
+
+test('store.delete erases a row whose collection is unknown, and deletes it once the program uses that', async () => {
+  const { store } = await memberWith('nowhere');
+  await store.delete('comments/b');
+  const rows = collection(store, projects);
+  await store.delete('projects/a');
+  expect([store.has('comments/a'), collection(store, comments).trashed.get()]).toEqual([false, []]);
+  await rows.restore('a');
+  expect(store.has('comments/a')).toBe(true);
+});
+
+test('a delete and its restore may be larger than a batch, also under an idempotency key', async () => {
+  const { store, client } = await memberWith('a push');
+  for (let from = 0; from < 10_500; from += 1_500)
+    await store.batch(() => {
+      for (let at = from; at < from + 1_500; at++) {
+        store.map(`comments/c${at}`).set('id', `c${at}`);
+        store.map(`comments/c${at}`).set('task', 'a');
+      }
+    });
+  const count = () => [...store.keys('comments/')].length;
+  await collection(client, projects).delete('a', { idempotencyKey: 'once' });
+  expect(count()).toBe(1);
+  await collection(client, projects).restore('a');
+  await collection(client, projects).delete('a', { idempotencyKey: 'once' });
+  expect(count()).toBe(10_502);
+}, 120_000);
+
+test('a child that the token may not write stays an orphan', async () => {
+  const { store, url } = await memberWith('a push', yes, generateKey());
+  const token = await store.createToken({ name: 'script', mode: 'write', prefixes: ['projects/', 'pins/'] });
+  await new Client(url, { token }).key('projects/a').delete();
+  expect([store.has('projects/a'), store.map('pins/a').has('project')]).toEqual([false, false]);
+  expect(collection(store, tasks).problems.get()).toMatchObject([{ id: 'a' }]);
+});
+
+test('the trash is listed in pages, in both directions', async () => {
+  const { client } = await memberWith('a push');
+  for (const id of ['a', 'b']) await collection(client, projects).delete(id);
+  for (const reverse of [false, true]) {
+    const pages = await collect(client.rows.pages('projects/', { isTrashed: true, limit: 1, reverse }));
+    const keys = pages.map(({ items }) => items.map(({ key }) => key).join());
+    expect(reverse ? keys.toReversed() : keys).toEqual(['projects/a', 'projects/b']);
+  }
+});
+
+test('a row in the trash of 0.6.0 is listed, restored and purged', async () => {
+  const { store, client } = await memberWith('a push');
+  for (const id of ['a', 'b']) await store.map(`tasks/${id}`).set('~trashed', Date.now());
+  const rows = collection(client, tasks);
+  expect(await rows.trashed()).toHaveLength(2);
+  await expect(rows.insert({ id: 'a', project: 'a' })).rejects.toMatchObject({ code: 'RowExists' });
+  await rows.restore('a');
+  await rows.purge('b');
+  expect([await rows.trashed(), await rows.count(), store.has('comments/b')]).toEqual([[], 1, false]);
 });
 
 test.each(['the client', 'the command'])('%s empties a trash of several batches', async (who) => {
@@ -239,37 +355,35 @@ test('the rule delete validates the trash, and not a PUT of a restored row', asy
 
 test('a new row does not inherit the mark of a delete that has met a purge', async () => {
   const { client, put } = await memberWith('a push');
-  for (const id of ['c', 'd']) await put(`projects/${id}`, 1, { field: '~trashed' });
-  await put('projects/c', { name: 'c' });
-  await collection(client, projects).insert({ id: 'd' });
-  expect(await collection(client, projects).count()).toBe(4);
+  for (const id of ['c', 'd']) await put(`tasks/${id}`, 1, { field: '~trashed' });
+  await put('tasks/c', { project: 'a' });
+  await collection(client, tasks).insert({ id: 'd', project: 'a' });
+  expect(await collection(client, tasks).count()).toBe(4);
 });
 
-test('a check of the schema warns of each change of a trash', async () => {
+test('a check of the schema warns only of a shorter retention', async () => {
   const { client } = await memberWith('a push');
   await collection(client, projects).delete('a');
   const version = (options: object) => [defineCollection('projects', { name: unique('') }, options)];
   const changesOf = async (options: object) => (await checkSchema(client, version(options))).changes;
-  const warning = (text: string) => [{ isBreaking: false, rowCount: 1, message: expect.stringContaining(text) }];
+  const warning = (text: string) => [{ isBreaking: false, message: expect.stringContaining(text) }];
   await pushSchema(client, version({ trash }));
   expect(formatSchema(await readSchema(client))).toContain('projects (pushed, trash for 30 days)');
   expect(await changesOf({ trash: { retentionMs: 60 * DAY_MS } })).toEqual([]);
   expect(await changesOf({ trash: { retentionMs: DAY_MS } })).toMatchObject(warning('1 day, instead of 30 days'));
-  expect(await changesOf({})).toMatchObject(warning('show again'));
+  expect(await changesOf({})).toEqual([]);
   await pushSchema(client, version({}));
-  expect(await changesOf({ trash })).toMatchObject(warning('An older app still shows'));
+  expect(await changesOf({ trash })).toEqual([]);
 });
 
-test('an undelete brings a purged row back into the trash, and ends its purge', async () => {
-  const { client, stored, command } = await memberWith('nowhere');
+test('an undelete brings back a purged row', async () => {
+  const { client, command } = await memberWith('nowhere');
   const rows = collection(client, projects);
-  await rows.delete('a');
   await command('backups', 'now');
+  await rows.delete('a');
   await rows.purge('a');
   await command('undelete', 'projects/', '--yes');
-  expect(await stored('projects/a')).not.toHaveProperty('~purged');
-  await rows.restore('a');
-  expect(await collection(client, comments).count()).toBe(2);
+  expect(await rows.get('a')).toEqual({ id: 'a', name: 'a' });
 });
 
 test('the command says so if a collection is only in named spaces', async () => {

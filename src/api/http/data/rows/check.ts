@@ -33,8 +33,8 @@ export class CheckedRow implements ProposedRow {
   readonly warnings: RowIssue[] = [];
   /** The most that the request writes to it. Only a `row` has to be complete, and `removals` need no parent. */
   extent: 'removals' | 'fields' | 'row' = 'removals';
-  /** The request takes it out of the trash. A row above it may still hide it. */
-  isRestored = false;
+  /** The request brings it back: by itself, with its parent, or from the trash of 0.6.0, where a row above it may still hide it. */
+  restored: 'root' | 'child' | 'old' | undefined;
   /** In a batch: the index of the operation to blame. */
   operation: number | undefined;
   readonly #host: RecordSource;
@@ -106,11 +106,13 @@ export function checkRows(rows: readonly CheckedRow[], relations: RowRelations |
 }
 
 function checkExisting(row: CheckedRow, relations: RowRelations): void {
-  const { collection, extent, registers } = row;
+  const { collection, extent, registers, restored } = row;
   const lacking = lackingFields(collection, ({ description }) => row.read(description.storedName));
   const isWritten = ({ field }: RowIssue): boolean => registers.has(collection.named(field)!.description.storedName);
   refuse(row, extent === 'row' ? lacking : lacking.filter(isWritten));
-  const isHidden = (extent !== 'removals' || row.isRestored) && relations.hiddenAs(row) === 'trashed';
+  if (restored === 'root') refuse(row, relations.missingParentIssues(row));
+  if (restored !== undefined && !collection.hasRowRules) refuse(row, relations.uniqueIssues(row));
+  const isHidden = (extent !== 'removals' || restored === 'old') && relations.hiddenAs(row) === 'trashed';
   if (isHidden) row.warnings.push(IN_TRASH);
   if (extent === 'removals') return;
   for (const issue of lacking) row.warnings.push(hiddenUntilFixed(issue));

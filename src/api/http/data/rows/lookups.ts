@@ -17,7 +17,6 @@ import { endOfPrefix, keyPrefixOf, keysPrefix, nameAt, type Path } from '../../.
 import { ID_SUFFIX, isId, suffixOf } from '../../../../../crdts/rows/row-layout.ts';
 import type { Value } from '../../../../../crdts/encoding/value.ts';
 import type { Replica } from '../../../../core/replica/replica.ts';
-import type { DescribedCollection } from '../../../../core/schema/catalog.ts';
 import type { DescribedField } from '../../../../core/schema/described-field.ts';
 import { isFilled } from '../../../../core/schema/row-checks.ts';
 import { type RecordSource, registerAt } from '../../../../core/schema/row-records.ts';
@@ -34,9 +33,16 @@ const IDLE_MS = 5 * 60_000;
 
 export type LookupSpace = Pick<Replica, 'engine' | 'changeListeners'>;
 
+/** `host` must be that of a store that can be written. */
+export const spaceOf = (host: RecordSource): LookupSpace =>
+  (host as RecordSource & { readonly context: { readonly observed: LookupSpace } }).context.observed;
+
 /** Reads the space without the batch that is being composed. */
 export const appliedIn = ({ engine }: LookupSpace): RecordSource => ({
-  entries: (path) => engine.read(path).entries,
+  entries(path) {
+    const { entries } = engine.read(path);
+    return engine.marks.coverAt(path)?.show(path, entries) ?? entries;
+  },
   nowMs: Date.now,
 });
 
@@ -76,7 +82,7 @@ export class RowLookup {
   #unreadFrom: Path;
 
   /** Each call reads one more slice of a lookup that is building. The rest is read in the background. */
-  static of(space: LookupSpace, { name }: DescribedCollection, fields: readonly DescribedField[]): RowLookup {
+  static of(space: LookupSpace, { name }: { readonly name: string }, fields: readonly DescribedField[]): RowLookup {
     const lookup =
       [...lookups].findLast((each) => each.#isFor(space, name, fields)) ?? new RowLookup(space, name, fields);
     lookups.delete(lookup);
@@ -99,8 +105,7 @@ export class RowLookup {
   }
 
   /**
-   * The lookup must be ready. It forgets the rows that have lost the values, because a purge searches again after each
-   * slice, and would otherwise read all the children that it has erased.
+   * The lookup must be ready. It forgets the rows that have lost the values, so that no later search reads them.
    */
   *candidates(space: LookupSpace, signature: string): Generator<string, void> {
     const hash = hashOf(signature);
@@ -130,7 +135,11 @@ export class RowLookup {
 
   #isFor(space: LookupSpace, name: string, fields: readonly DescribedField[]): boolean {
     if (name !== this.#name || space !== this.#space.deref() || fields.length !== this.#fields.length) return false;
-    return fields.every(({ description }, at) => description === this.#fields[at]!.description);
+    // Each request brings its own outline, and a reference reads alike in all.
+    return fields.every(({ description: a }, at) => {
+      const b = this.#fields[at]!.description;
+      return a === b || (a.reference !== undefined && b.reference !== undefined && a.storedName === b.storedName);
+    });
   }
 
   readonly #noteChange = (path: Path): void => {

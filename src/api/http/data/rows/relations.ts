@@ -29,7 +29,7 @@ import {
   rowsIn,
   type RowSource,
 } from '../../../../core/schema/row-state.ts';
-import { appliedIn, type LookupSpace, RowLookup, signatureOf } from './lookups.ts';
+import { appliedIn, RowLookup, signatureOf, spaceOf } from './lookups.ts';
 
 export interface RowName {
   readonly collection: DescribedCollection;
@@ -48,10 +48,6 @@ export interface ProposedRow extends RowName {
 
 export const keyOf = ({ collection, id, key }: RowName): string => key ?? `${collection.name}/${id}`;
 
-/** `host` must be that of a store that can be written. */
-export const spaceOf = (host: RecordSource): LookupSpace =>
-  (host as RecordSource & { readonly context: { readonly observed: LookupSpace } }).context.observed;
-
 const groupsOf = (collection: DescribedCollection): DescribedField[][] =>
   collection.description.uniques.map((names) => names.map((name) => collection.named(name)!));
 
@@ -64,7 +60,7 @@ export async function prepareUniques(host: RecordSource, collection: DescribedCo
 }
 
 /** Returns the ids of the stored rows that may have these values, or undefined if there are too many rows. Throws `indexNotReady`. */
-export function candidatesOf(
+function candidatesOf(
   host: RecordSource,
   collection: DescribedCollection,
   fields: readonly DescribedField[],
@@ -123,11 +119,19 @@ export class RowRelations {
   /** Of two checked rows with one unique value, the second gets the issue. Throws `indexNotReady`. */
   issuesOf(row: ProposedRow): RowIssue[] {
     const issues = this.referenceIssues(row);
-    return issues.length > 0 ? issues : this.#uniqueIssues(row);
+    return issues.length > 0 ? issues : this.uniqueIssues(row);
   }
 
   referenceIssues(row: ProposedRow): RowIssue[] {
     return row.collection.references.flatMap((reference) => this.#referenceIssue(row, reference) ?? []);
+  }
+
+  /** For a row that a restore brings back: its parents must be shown. */
+  missingParentIssues(row: ProposedRow): RowIssue[] {
+    return row.collection.references.filter(isCascading).flatMap((reference) => {
+      const parentId = this.#read(keyOf(row), reference.column.storedName, row);
+      return isId(parentId) && isMissing(this.#rows, reference.parent, parentId) ? noRowIssue(reference, parentId) : [];
+    });
   }
 
   /** Unlike an app's update, a request is refused for an orphan also if it leaves the reference alone. */
@@ -145,8 +149,8 @@ export class RowRelations {
     return { field: column.name, message: `the row with the id ${parentId} is in the trash` };
   }
 
-  /** A row that has a duplicate already may keep its value. The value of an orphan or a trashed row is taken, because it may return. */
-  #uniqueIssues(row: ProposedRow): RowIssue[] {
+  /** A row that has a duplicate already may keep its value. The value of an orphan, or of a row in the trash of 0.6.0, is taken, because it may return. */
+  uniqueIssues(row: ProposedRow): RowIssue[] {
     const { collection, id } = row;
     const key = keyOf(row);
     const issues: RowIssue[] = [];

@@ -51,7 +51,7 @@ export interface ObjectOptions {
 
 /**
  * Translates the object of a PUT of a whole row. Its *mark* is the field `~trashed`: the time of the delete while the
- * row is in the trash, and false after a restore.
+ * row is in the trash of 0.6.0, and false after a restore.
  */
 export function describedObject(target: RowTarget, given: Fields, options: ObjectOptions): Described {
   const { row, host } = target;
@@ -62,7 +62,9 @@ export function describedObject(target: RowTarget, given: Fields, options: Objec
   const isWrittenBack = isTrashMark(mark) && row.exists && mark === row.read(TRASHED);
   const taken = (mayCreate || mark !== undefined) && !isWrittenBack && takenIdIssue(host, row.key, hasTrash);
   if (taken) row.issues.push(taken);
-  if (!hasTrash) return describedFields(target, given, options);
+  // Without a trash, a time hides nothing and is like any other field. Every restore writes false.
+  if (!hasTrash && (isTrashMark(mark) || isTrashMark(row.read(TRASHED))))
+    return describedFields(target, given, options);
   if (!taken && !isWrittenBack && isTrashMark(mark))
     row.issues.push({ field: TRASHED, message: 'it would put the row in the trash. Omit it' });
   // This PUT never changes the mark of an existing row, even if the mark is false, because the write rule `delete`

@@ -19,6 +19,7 @@ import { useCatalog } from '../../schema.ts';
 import { fieldContentOf } from '../contents.ts';
 import { cellAt, ID, isTrashed, isWhole, readRow, type Row, titleOf, valueAt } from '../rows.ts';
 import { RowDialog } from './row-form.ts';
+import { isInTrash } from '../../trash.ts';
 
 /** The page's watch need not cover the parent's key. */
 const PARENT_POLL_MS = 5_000;
@@ -27,6 +28,7 @@ export function RowView(props: ViewProps & { readonly collection: DescribedColle
   const { collection, place, changes, isWritable, on, hrefTo } = props;
   const { space } = useSession();
   const { data: row, error } = useLive(changes, place.key, async () => (await readRow(space, place.key)) ?? null);
+  const { data: isDeleted } = useLive(changes, place.key, () => isInTrash(space, place.key));
   // The form keeps the row that it was opened with, also if that changes or is deleted.
   const [edited, setEdited] = useState<Row | undefined>(undefined);
   const onClose = (): void => {
@@ -45,14 +47,13 @@ export function RowView(props: ViewProps & { readonly collection: DescribedColle
     <span class="muted">The app hides this row, and all that belongs to it.</span>
     ${isWritable && html`<button class="small" onClick=${restore}>Restore</button>`}</div>`;
   if (row === undefined && !error) return html`<${Loading} />`;
-  return html`${
+  return html`${isDeleted && trashNotice}${
     row && isWhole(row) && cellAt(row, ID)
       ? html`<${ErrorNotice} error=${error} />
-        ${isTrashed(row, collection) && trashNotice}
         ${isWritable && html`<div><button onClick=${() => setEdited(row)}>Edit row</button></div>`}
         <dl class="row-fields">${collection.fields.map((field) => itemOf(row, field))}</dl>
         <details class="row-stored"><summary>Stored fields</summary><div class="stack"><${MapView} ...${props} /></div></details>`
-      : html`<${MapView} ...${props} />`
+      : !isDeleted && html`<${MapView} ...${props} />`
   }
     ${edited && html`<${RowDialog} collection=${collection} row=${edited} onClose=${onClose} />`}`;
 }
