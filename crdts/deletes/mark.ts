@@ -201,6 +201,20 @@ export function addMark(key: Path, mark: Mark, replaced: readonly Entry[] = []):
   return parts.map((part) => replaceChunks(key + MARK_SUFFIX, namesOf(replaced), encodeMark(part)));
 }
 
+/** Returns the edits that hide further dots of a key with one of its deletions. They return with a restore, and go with the purge. */
+export const editsOfAddition = (
+  key: Path,
+  deletion: Deletion,
+  more: Pick<Mark, 'seen' | 'totals'>,
+  referenceDots = new Clock(),
+): Edit[] =>
+  addMark(key, {
+    ...deletion,
+    ...more,
+    kind: 'addition',
+    reference: deletion.reference && { suffix: deletion.reference.suffix, dots: referenceDots },
+  });
+
 /** Returns the edits that give a deletion another state. */
 export const changeState = (key: Path, deletion: Deletion, kind: DeleteState): Edit[] =>
   addMark(key, { ...deletion, kind }, deletion.entries);

@@ -2,7 +2,7 @@
  * The marker of a seeded row: the register under the key `<row>/~seed`. It is outside the row's map, so deletes and purges of
  * every release leave it. docs/internals/decisions/0045-seeds.md gives the reasons.
  *
- * Each seed adds one dot to the marker and then one to the row's `id`, with the same timestamp. A delete removes only the ids that
+ * Each seed adds one dot to the marker and then one to the row's `id`, with the same timestamp. A delete hides only the ids that
  * it has seen. So a marker without its id proves a delete, also after the tombstones are collected:
  *
  *     Ann seeds                    markers: A      ids: A
@@ -11,6 +11,8 @@
  *
  * A seed's marker holds random text, so that a member's compensating value of it is recognised as a copy. The marker of a row that existed
  * before its first seed holds the timestamp of that row's id.
+ *
+ * A restored row is kept whatever its ids are, because a restore may bring back only one of two seeds that were deleted apart.
  *
  * Invariant: an id that `insert`, an undo, an import or a move has written is no seed's, so it always keeps its row.
  *
@@ -24,7 +26,7 @@ import { spansOf } from '../types/counter-undo.ts';
 import { decodeValue } from '../types/register.ts';
 import { unlessMalformed } from '../errors/corruption.ts';
 import { hasCode } from '../errors/error.ts';
-import { ID_SUFFIX } from './row-layout.ts';
+import { ID_SUFFIX, TRASHED_SUFFIX } from './row-layout.ts';
 
 export const MARKER_KEY_END = '/~seed';
 
@@ -45,7 +47,7 @@ export function markerPathOf(map: Path): Path | undefined {
 export function hasOutlivedDelete(records: { entries(path: Path): readonly Entry[] }, map: Path): boolean {
   const path = markerPathOf(map);
   const markers = path === undefined ? [] : ofKind(records.entries(path), 'live');
-  if (markers.length < 2) return false;
+  if (markers.length < 2 || isRestored(records.entries(map + TRASHED_SUFFIX))) return false;
   const ids = ofKind(records.entries(map + ID_SUFFIX), 'live');
   const seeds = markers.filter(({ body }) => typeof valueOf(body) === 'string');
   return ids.length > 0 && ids.every((id) => seeds.some((seed) => isIdOf(seed, id))) && lacksAnId(markers, ids);
@@ -69,6 +71,9 @@ export function isOfSeed(records: { entries(path: Path): readonly Entry[] }, pat
 
 /** Members ask this in the middle of a join, where a corrupt value must not throw. */
 const valueOf = (body: Uint8Array): unknown => unlessMalformed(() => decodeValue(body));
+
+const isRestored = (trashed: readonly Entry[]): boolean =>
+  ofKind(trashed, 'live').some(({ body }) => valueOf(body) === false);
 
 /** An import or a move may copy both records in one batch. It writes them in the order of their keys, so the id comes first. */
 const isIdOf = (seed: Entry, id: Entry): boolean => id.time === seed.time && (id.actor !== seed.actor || id.n > seed.n);

@@ -52,7 +52,7 @@ export interface LedgerSource {
 
 /** One life of a stock, from the addition that creates it to its delete. */
 interface Generation {
-  /** Generations count from 1. */
+  /** A later generation has a greater number, which is at least 1. */
   readonly number: number;
   /** Whether the generation's flag is on. Only open generations count for the amount, and can be taken from. */
   isOpen: boolean;
@@ -116,7 +116,7 @@ export class Ledger {
   readonly #map: Path;
   /** The open and closed generations, by number. */
   readonly #generations = new Map<number, Generation>();
-  /** The open generations, oldest first. There are several only if a stock was created again while an old generation was opened. */
+  /** The open generations, oldest first. There are several after concurrent inserts of a row, or if an old generation was opened again. */
   #open: readonly Generation[] = [];
   /** The lines of all generations, by the path of their record. */
   readonly #lines = new Map<Path, KnownLine>();

@@ -6,9 +6,9 @@
 import { endOfPrefix, type Path } from '../encoding/path.ts';
 import { type Entry, ofKind } from '../records/record.ts';
 import type { Edit } from '../records/records.ts';
-import { isOff, turnOffPermanently } from '../types/toggle.ts';
+import { isOff, turnOffPermanently, turnOn } from '../types/toggle.ts';
 import { Ledger, type LedgerSource } from './stock-ledger.ts';
-import { openPath, stockPrefix, stockRecordAt } from './stock-path.ts';
+import { GENERATION_MAX, openPath, stockPrefix, stockRecordAt } from './stock-path.ts';
 import { hasCode, type HearsayError } from '../errors/error.ts';
 
 type Records = readonly (readonly [Path, readonly Entry[]])[];
@@ -39,28 +39,38 @@ export function generationAt(source: LedgerSource, flag: Path, entries?: readonl
   return new Ledger({ scan }, map);
 }
 
-/** Whether this record is the flag of a generation that `sealsOf` has sealed. */
+/** Whether this record is the flag of a generation that `editsOfNewStock` has sealed. */
 export const isSeal = (path: Path, entries: readonly Entry[]): boolean =>
   isStockFlag(path) && ofKind(entries, 'live').some(isOff);
 
+/** Two concurrent inserts pick the same generation once in this many times. The step shrinks after about 30,000 inserts of one id. */
+const GENERATION_STEP_MAX = 2 ** 16;
+
 /**
- * Returns the edits that *seal* the earlier generations of a deleted stock. The insert of a row writes them before its own
- * amount. Otherwise an addition that has not seen the delete would open its generation again, and the new row would also
- * have all that the old one had left. A seal is a dot that says off, which beats a concurrent on in every release.
+ * Returns the edits with which the insert of a row begins its stock, before it adds its amount. They are none if the stock exists.
+ * `random` is any whole number from 0.
+ *
+ * They *seal* the earlier generations. Otherwise an addition that has not seen the delete would open its generation again, and the
+ * new row would also have all that the old one had left. A seal is a dot that says off, which beats a concurrent on in every release.
+ *
+ * They open a random later generation. If two concurrent inserts shared one, the delete of one insert could not hide its amount.
  */
-export function sealsOf(source: LedgerSource, map: Path): Edit[] {
+export function editsOfNewStock(source: LedgerSource, map: Path, random: number): Edit[] {
   const records = [...source.scan(stockPrefix(map), endOfPrefix(stockPrefix(map)))];
-  const { exists, nextGeneration } = ledgerIn(records, map);
-  if (exists) return [];
-  const flags = new Set<Path>();
-  for (const [path] of records) {
+  if (ledgerIn(records, map).exists) return [];
+  const [flags, sealed] = [new Set<Path>(), new Set<Path>()];
+  let last = 0;
+  for (const [path, entries] of records) {
     const record = stockRecordAt(path);
-    if (record?.map === map && record.generation < nextGeneration) flags.add(openPath(map, record.generation));
+    if (record?.map !== map) continue;
+    last = Math.max(last, record.generation);
+    // A second seal would replace the dot of a late addition, which its writer may need.
+    if (isSeal(path, entries)) sealed.add(path);
+    flags.add(openPath(map, record.generation));
   }
-  // A generation is sealed only once. An addition that has not seen the seal leaves its own dot in the flag. A second
-  // seal would replace that dot, which the leaf needs to list its addition as unsaved (lost-edits.ts).
-  for (const [path, entries] of records) if (isSeal(path, entries)) flags.delete(path);
-  return Array.from(flags, turnOffPermanently);
+  const step = Math.max(1, Math.min(GENERATION_STEP_MAX, Math.floor((GENERATION_MAX - last) / 1_000)));
+  const seals = [...flags].filter((flag) => !sealed.has(flag)).map(turnOffPermanently);
+  return last < GENERATION_MAX ? [...seals, turnOn(openPath(map, last + 1 + (random % step)), 0)] : seals;
 }
 
 export const isShortage = (error: unknown): error is HearsayError => hasCode(error, ['SoldOut', 'ShareTooSmall']);

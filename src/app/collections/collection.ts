@@ -13,9 +13,10 @@ import {
   refuseTakes,
   type StockEdit,
   suffixOf,
+  ID,
 } from '../../../crdts/rows/row-layout.ts';
 import { StockHandle } from '../../../crdts/stocks/stock.ts';
-import { sealsOf } from '../../../crdts/stocks/stock-records.ts';
+import { editsOfNewStock } from '../../../crdts/stocks/stock-records.ts';
 import { hubOf } from '../live/hub.ts';
 import { type Live, LiveValue } from '../live/live.ts';
 import { share } from '../live/sharing.ts';
@@ -77,6 +78,9 @@ import {
   purgeRows,
   restoreFromTrash,
 } from './writing/trash.ts';
+import { randomNumber } from '../../platform/system/row-ids.ts';
+import { editsOfMerge } from './reading/rival-inserts.ts';
+import { unrecorded } from '../live/unrecorded.ts';
 
 const collections = new WeakMap<object, WeakMap<Definition, object>>();
 
@@ -343,10 +347,9 @@ export class Collection<F extends Fields> extends Opaque {
     const stocks = fields.filter(isStockEdit);
     const writeWithStocks = (): void => {
       void writeRow();
-      // The stocks come last, so that they begin a new generation once the leftovers are removed. `sealsOf` keeps the
-      // amounts of an earlier row with this id out of the new one (crdts/stocks/stock-records.ts).
-      for (const { field } of mayBeUsed ? stocks : [])
-        void this.#host.write(sealsOf(this.#host, map + suffixOf(field, 'stock')));
+      // The stocks come last, so that they begin a new generation once the leftovers are hidden.
+      for (const { field } of isProvided ? stocks : [])
+        void this.#host.write(editsOfNewStock(this.#host, map + suffixOf(field, 'stock'), randomNumber()));
       this.#changeStocks(map, stocks);
     };
     const write = stocks.length === 0 ? writeRow() : this.#host.batch(writeWithStocks);
@@ -374,10 +377,19 @@ export class Collection<F extends Fields> extends Opaque {
     return this.#update(target, changes, updateEdits(this.definition, target, changes));
   };
 
-  /** Like `update`, but ends the conflict of each given field, also if its value is the shown one. */
-  readonly resolve = (id: string, choices: Patch<F>): Write => {
+  /**
+   * Like `update`, but ends the conflict of each given field, also if its value is the shown one. With `id`, it accepts the merge of
+   * concurrent inserts. That is a write of its own, and no undo step.
+   */
+  readonly resolve = (id: string, choices: Patch<F> & { readonly id?: string }): Write => {
     const target = this.targetOf(id);
-    return this.#update(target, choices, resolveEdits(this.#table, target, choices));
+    const write = this.#update(target, choices, resolveEdits(this.#table, target, choices));
+    const merge = ID in choices ? editsOfMerge(this.#table, id) : [];
+    if (merge.length === 0) return write;
+    const merged = unrecorded(this.#table.hub.source, () => this.#host.write(merge));
+    const [result, other] = Object.keys(choices).length > 1 ? [write, merged] : [merged, write];
+    other.catch(() => {});
+    return result;
   };
 
   /** Moves a row in the manual order. Does nothing if there is no such row. Throws `ItemUnknown`, `InvalidOption`. */

@@ -1,9 +1,9 @@
 /** Finds the leftovers of a deleted row that should not be removed yet, because their writer has yet to find them. */
 import type { Path } from '../../../crdts/encoding/path.ts';
-import { hasLeftovers, type UnclaimedEdit } from '../../../crdts/rows/leftovers.ts';
+import { mayHaveLeftovers, type UnclaimedEdit } from '../../../crdts/rows/leftovers.ts';
 import type { SpaceAccess } from '../../api/access/contract.ts';
 
 export function unclaimedIn(host: SpaceAccess, map: Path): readonly UnclaimedEdit[] {
   const { replica } = host.shared;
-  return replica !== undefined && hasLeftovers(host, map) ? replica.unclaimedEdits(map) : [];
+  return replica !== undefined && mayHaveLeftovers(host, map) ? replica.unclaimedEdits(map) : [];
 }

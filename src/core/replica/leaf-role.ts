@@ -73,7 +73,10 @@ export class LeafRole implements RoleHooks {
       this.returns = new Returns({ core, history, grant: () => replica.holding.grant, hangUp: parts.hangUp });
     }
     if (parts.isEphemeral) this.refusals.beginAt(1_000 * Math.floor(parts.now().wallMs));
-    this.#lostEdits = new LostEdits(parts, this.refusals, this.outcomes);
+    this.#lostEdits = new LostEdits(parts, this.refusals, {
+      isOwn: ({ actor }) => history?.runs.has(actor) === true,
+      outcomes: this.outcomes,
+    });
   }
 
   newLeaving(): null {

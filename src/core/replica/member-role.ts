@@ -70,6 +70,8 @@ import { WriterIds } from './leaves/writer-ids.ts';
 import { Purger } from './trash/purger.ts';
 import { DeletedBytes } from './trash/trash-quota.ts';
 import { RefusalInbox } from './outcomes/refusal-inbox.ts';
+import { LostEdits } from './outcomes/lost-edits.ts';
+import { compensatingValueAt } from './rules/compensation/compensation-notes.ts';
 
 export class MemberRole implements RoleHooks {
   readonly rules: Rules;
@@ -94,6 +96,7 @@ export class MemberRole implements RoleHooks {
   readonly #parts: RoleParts;
   readonly #core: Core;
   readonly #authors: Authors;
+  readonly #lostEdits: LostEdits;
   readonly #deletedBytes: DeletedBytes;
   readonly #happenedTakes: HappenedTakes;
   readonly #naming: DeviceNaming;
@@ -114,6 +117,10 @@ export class MemberRole implements RoleHooks {
     this.#parts = parts;
     this.#core = core;
     this.refusals = new RefusalInbox(core);
+    this.#lostEdits = new LostEdits(parts, this.refusals, {
+      isOwn: (dot) => core.identity.isOwn(dot.actor) && compensatingValueAt(core.engine, dot) === undefined,
+      outcomes: null,
+    });
     this.journal = journalOf(parts);
     this.lostDeletes = new LostDeletes(core.engine.store);
     const corrupt = (path: Path): void => parts.contents.guard.corrupt(path);
@@ -345,6 +352,7 @@ export class MemberRole implements RoleHooks {
 
   changed(path: Path, before: StoredRecord, after: StoredRecord): void {
     this.#authors.changed(path);
+    this.#lostEdits.changed(path, before, after);
     this.#baseMaker.changed(path);
     this.duplicates.changed(path, after);
     this.trashNotes.changed(path, before.entries, after.entries);
@@ -375,6 +383,7 @@ export class MemberRole implements RoleHooks {
   }
 
   advance(): void {
+    this.#lostEdits.advance();
     this.#missingRules?.advance();
     this.recovery.advance();
   }

@@ -157,19 +157,7 @@ function belongingKeysIn(source: DeleteSource, rowKey: string, names: Belongings
     .filter((key) => key.length + MARK_SUFFIX.length <= PATH_BYTES_MAX);
 }
 
-/** Returns the edits that hide further dots of a key with one of its deletions. They return with a restore, and go with the purge. */
-export const editsOfAddition = (
-  key: Path,
-  deletion: Deletion,
-  more: Pick<Mark, 'seen' | 'totals'>,
-  referenceDots = new Clock(),
-): Edit[] =>
-  addMark(key, {
-    ...deletion,
-    ...more,
-    kind: 'addition',
-    reference: deletion.reference && { suffix: deletion.reference.suffix, dots: referenceDots },
-  });
+export { editsOfAddition } from '../../../crdts/deletes/mark.ts';
 
 // ---------------------------------------------------------------- restore
 

@@ -26,3 +26,6 @@ export function newId(): string {
   latest.random = latest.random.slice(RANDOM_CHARS);
   return latest.ms.toString(32).padStart(9, '0') + latest.count.toString(32).padStart(COUNT_CHARS, '0') + random;
 }
+
+/** Returns a random whole number below 2^50, from the same source as the ids. */
+export const randomNumber = (): number => Number.parseInt(newId().slice(-RANDOM_CHARS), DIGITS.length);

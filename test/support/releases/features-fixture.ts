@@ -13,7 +13,7 @@ import type { Edit } from '../../../crdts/engine/engine.ts';
 import { Place } from '../../../crdts/handles/handles.ts';
 import { MemoryStore } from '../../../crdts/ordered/memory.ts';
 import { editsOfInsert, PURGED_SUFFIX, suffixOf, TRASHED, TRASHED_SUFFIX } from '../../../crdts/rows/row-layout.ts';
-import { sealsOf } from '../../../crdts/stocks/stock-records.ts';
+import { editsOfNewStock } from '../../../crdts/stocks/stock-records.ts';
 import { addToCounter } from '../../../crdts/types/counter.ts';
 import { decodeValue, setRegister } from '../../../crdts/types/register.ts';
 import { turnOff, turnOn } from '../../../crdts/types/toggle.ts';
@@ -209,7 +209,7 @@ function writeLateAddition(world: World, member: WireNode, leaf: WireNode): void
   const { replica } = member;
   const map = mapOf(RESTOCKED_ROW);
   const insert = (amount: number): void => {
-    const seals = sealsOf(Place.hostOf(member.data.key('')), restockedIn(member).path);
+    const seals = editsOfNewStock(Place.hostOf(member.data.key('')), restockedIn(member).path, 0);
     replica.write([...editsOfInsert(map, 'pot', []), ...seals], world.now());
     restockedIn(member).add(amount);
   };

@@ -2,9 +2,9 @@
  * The fields of a row that were set to different values concurrently, and the edits that choose one.
  *
  * Values are compared as the row would show them. One that the schema rejects is not offered. Counters and sets merge,
- * so they have no conflicts.
+ * so they have no conflicts. rival-inserts.ts finds the conflict of `id`.
  */
-import { type FieldEdit, suffixOf } from '../../../../crdts/rows/row-layout.ts';
+import { type FieldEdit, suffixOf, ID } from '../../../../crdts/rows/row-layout.ts';
 import { registerConflicts } from '../../../../crdts/types/register.ts';
 import type { Value } from '../../../../crdts/encoding/value.ts';
 import { type Live, LiveValue } from '../../live/live.ts';
@@ -15,22 +15,27 @@ import { isSame, type Parts } from '../schema/equality.ts';
 import type { Fields, Row } from '../schema/fields.ts';
 import type { Table } from './table.ts';
 import type { Issue, Reading } from '../schema/validation.ts';
+import { rivalInsertCount } from './rival-inserts.ts';
 
-/** For each field that has a conflict: its values, the shown one first. */
-export type Conflicts<F extends Fields> = { readonly [Name in keyof F]?: readonly Row<F>[Name & keyof Row<F>][] };
+/** For each field that has a conflict: its values, the shown one first. `id` has the id once for each of several inserts. */
+export type Conflicts<F extends Fields> = { readonly [Name in keyof F]?: readonly Row<F>[Name & keyof Row<F>][] } & {
+  readonly id?: readonly string[];
+};
 
 export function liveConflicts(table: Table, id: string): Live<Conflicts<Fields>> {
   const cursor = table.cursor(String(id));
   let conflicts: Conflicts<Fields> | undefined;
   const read = (): Conflicts<Fields> => {
     const stored = table.get(id);
-    const columns = stored === undefined || stored.isHidden ? [] : [...table.definition.columns.values()];
-    return Object.fromEntries(
-      columns.flatMap((column) => {
+    if (stored === undefined || stored.isHidden) return {};
+    const insertCount = rivalInsertCount(table, id);
+    return Object.fromEntries([
+      ...(insertCount > 0 ? [[ID, Array.from({ length: insertCount }, () => id)]] : []),
+      ...[...table.definition.columns.values()].flatMap((column) => {
         const rivals = rivalsOf(table, id, column);
         return rivals.length > 1 ? [[column.name, rivals.map(({ output }) => output)]] : [];
       }),
-    );
+    ]);
   };
   return new LiveValue(() => {
     cursor.pull(() => (conflicts = share(conflicts, read())));

@@ -16,8 +16,8 @@
  * because no function could validate its values, and they would become part of the next row with that id. A second `id`
  * outlives a concurrent delete, which is why writing it needs the right to insert.
  *
- * `update` is not asked about a write of `id` that leaves every value as it is. Two users have then inserted the same row, or one
- * of them takes that back.
+ * `update` is not asked about a write of `id` that leaves every value as it is. Two users have then inserted the same row, or
+ * somebody has resolved that conflict.
  *
  * relation-rules.ts adds what references and unique fields need, trash-rules.ts what the trash of 0.6.0 does, and seed-rules.ts what seeds do.
  *
@@ -230,7 +230,8 @@ class RowChecker {
     if (!existsAfter && row.changes.every(isRemoval) && isLostOrphan(row, this.#batch)) return true;
     const asPurge = checkPurge(row, this.#batch);
     if (asPurge !== true) return asPurge;
-    if (before !== null && idChange !== undefined && isRemoval(idChange)) {
+    const isMerge = existsAfter && row.changes.every((change) => change === idChange || !isRemoval(change));
+    if (before !== null && !isMerge && idChange !== undefined && isRemoval(idChange)) {
       if (!isTrashed(snapshotOf(this.#batch.reader.recordHost), row.definition, row.id)) return ERASES;
       const answer = this.#askDelete(row, before, 'erase');
       if (answer !== true) return answer;

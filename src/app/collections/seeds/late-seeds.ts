@@ -1,29 +1,28 @@
 /**
- * Removes a starter row that a user has deleted, and that a *late seed* has brought back. A *seed* is one device's
- * write of a starter row (seed.ts). It is late if it is concurrent with the delete, which therefore did not remove it.
+ * Hides a starter row that a user has deleted, and that a *late seed* has brought back. A *seed* is one device's
+ * write of a starter row (seed.ts). It is late if it is concurrent with the delete, which therefore did not hide it.
  *
  * Each seed writes a dot to the row's `id`, and one to a *marker* that deletes leave in place. A marker without its id
  * therefore proves a delete (crdts/rows/seed-marker.ts). But a marker may also just have arrived before its id. So rows
  * are examined only while the store is *settled*: it lacks no cause of anything that it holds (src/app/live/source.ts).
  *
- * Every replica that has called `seed` for the row removes it. Write rules treat such a row as deleted already, so they
- * allow the removal to any user.
+ * Every replica that has called `seed` for the row attaches the late seed to the deletion, or erases it if the row is purged
+ * (crdts/rows/leftovers.ts). Write rules treat such a row as deleted already, so they allow that to any user.
  *
- * If the row was edited, only its `id` is removed. The other fields are then like any edit that was concurrent with a
- * delete: their writer lists them as unsaved, and src/app/collections/writing/leftovers.ts removes them.
+ * If the row was edited, only its `id` is hidden. The other fields are then like any edit that was concurrent with a
+ * delete: their writer lists them as unsaved, and src/app/collections/writing/leftovers.ts clears them away.
  */
-import { removalsUnder } from '../../../../crdts/handles/host.ts';
 import type { Path } from '../../../../crdts/encoding/path.ts';
 import { ofKind } from '../../../../crdts/records/record.ts';
 import { EDITED_SUFFIX, ID_SUFFIX, PURGED_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
 import { hasOutlivedDelete, markerPathOf } from '../../../../crdts/rows/seed-marker.ts';
-import { removeRecord } from '../../../../crdts/types/register.ts';
 import { isOn } from '../../../../crdts/types/toggle.ts';
 import { soon } from '../../../platform/system/timers.ts';
 import type { Source } from '../../live/source.ts';
 import { unrecorded } from '../../live/unrecorded.ts';
 import type { Table } from '../reading/table.ts';
 import { removeLeftoversOfDeletes } from '../writing/leftovers.ts';
+import { editsOfHiding } from '../../../../crdts/rows/leftovers.ts';
 
 const watchers = new WeakMap<Source, LateSeeds>();
 
@@ -90,11 +89,12 @@ class LateSeeds {
       if (this.#tried.get(map) === ids) return true;
       // The flag `~purged` must stay until members have removed the row's children
       // (src/core/schema/row-changes.ts).
-      const removals = isOn(host.entries(map + EDITED_SUFFIX), 0)
-        ? [removeRecord(map + ID_SUFFIX)]
-        : removalsUnder(host, map).filter(({ path }) => path !== map + PURGED_SUFFIX);
+      const isEdited = isOn(host.entries(map + EDITED_SUFFIX), 0);
+      const edits = editsOfHiding(host, map, (path) =>
+        isEdited ? path === map + ID_SUFFIX : path !== map + PURGED_SUFFIX,
+      );
       // The user has not made this write, so undo histories leave it out.
-      unrecorded(source, () => host.write(removals)).catch(() => {});
+      unrecorded(source, () => host.write(edits)).catch(() => {});
       this.#tried.set(map, ids);
     } catch {
       // The store is closed or may only read. Another replica removes the row.

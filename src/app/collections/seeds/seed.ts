@@ -30,6 +30,7 @@ import { idToInsert, invalidId, invalidRow } from '../writing/edits.ts';
 import { removeLateSeeds } from './late-seeds.ts';
 import { asDefault, seedEditOf, seedFields } from './seed-edits.ts';
 import { accessOf, type SpaceAccess } from '../../../api/access/contract.ts';
+import { storedOf } from '../../../../crdts/deletes/cover.ts';
 
 /** The last digits of a timestamp (crdts/causality/timestamp.ts). Few writes get these, so another `id` does not pass for a seed's. */
 const RARE_COUNT = 499;
@@ -123,8 +124,8 @@ function positionAfter(left: string | null, id: string): string {
 function editsFor(host: SpaceAccess, parts: Parts, starter: Starter): Edit[] {
   const { id, map, marker, edits } = starter;
   if (hasLiveEntry(host.entries(marker), 0)) return [];
-  // The row was inserted by other means. It gets a marker, so that it stays deleted once a user deletes it.
-  const [found] = ofKind(host.entries(map + ID_SUFFIX), 'live');
+  // The row was inserted by other means, and may be in the trash. It gets a marker, so that it stays deleted once a user deletes it.
+  const [found] = ofKind(storedOf(host.entries(map + ID_SUFFIX)), 'live');
   if (found !== undefined) return [addValue(marker, encodeValue(found.time), 0)];
   const hasRemains = removalsUnder(host, map).length > 0;
   if (hasRemains || !fits(parts, starter)) return [];

@@ -1,24 +1,25 @@
 /**
- * Removes the fields that remain when an edit of a row meets its delete. They are never shown, but would take space
- * forever.
+ * Clears away the fields that remain when an edit of a row meets its delete. They are attached to the deletion, so that they return
+ * with a restore and go with the purge. If the row is purged already, they are erased (crdts/rows/leftovers.ts).
  *
- * A row that has `~edited` and no `id` was deleted, unless `id` has yet to arrive. So fields are removed only while the
- * store is settled: it then has every cause of the edit, which includes the insert.
+ * A row that has `~edited` and no `id` was deleted, unless `id` has yet to arrive. So this happens only while the store is
+ * settled: it then has every cause of the edit, which includes the insert.
  *
- * A leaf finds its lost edits by these fields (src/core/replica/outcomes/lost-edits.ts). So a row with a leaf's values is left to
- * that leaf, which removes it once they are listed as unsaved. The leaf may never return, so this has a time limit.
+ * A replica finds its lost edits by these fields (src/core/replica/outcomes/lost-edits.ts). So each value is left to its writer, which
+ * clears it away once it is listed as unsaved. The writer may never return, so in a purged row this has a time limit.
  */
-import { removalsUnder } from '../../../../crdts/handles/host.ts';
 import type { Path } from '../../../../crdts/encoding/path.ts';
-import { ID_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
+import { EDITED_SUFFIX, ID_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
 import { wallMsOf } from '../../../../crdts/causality/timestamp.ts';
-import { timeOf } from '../../../core/cluster/notices.ts';
+import { dotOfId, timeOf } from '../../../core/cluster/notices.ts';
 import { rowAt } from '../../live/row-keys.ts';
 import type { Source } from '../../live/source.ts';
 import { unrecorded } from '../../live/unrecorded.ts';
 import { idle, soon } from '../../../platform/system/timers.ts';
-import { hasLeftovers } from '../../../../crdts/rows/leftovers.ts';
+import { deletionsKeeping, editsOfHiding, hasLeftovers } from '../../../../crdts/rows/leftovers.ts';
 import { unclaimedIn } from '../../local/unclaimed.ts';
+import { Clock } from '../../../../crdts/causality/clock.ts';
+import type { Edit } from '../../../../crdts/records/records.ts';
 
 /** Rows per turn of the event loop. */
 const ROWS_MAX = 100;
@@ -40,7 +41,7 @@ export function removeLeftoversOfDeletes(source: Source): void {
   source.onStep((paths) => {
     for (const path of paths ?? []) {
       const map = path.endsWith(ID_SUFFIX) ? rowAt(source, path) : undefined;
-      if (map !== undefined && hasLeftovers(source.access, map)) leftovers.add(map);
+      if (map !== undefined) leftovers.add(map);
     }
   });
 }
@@ -49,9 +50,9 @@ export class Leftovers {
   readonly #source: Source;
   /** The paths of the rows' maps. */
   readonly #maps = new Set<Path>();
-  /** The rows whose values this leaf is about to list as unsaved. */
+  /** The rows whose values this replica is about to list as unsaved. */
   readonly #unlisted = new Set<Path>();
-  /** The rows with old values of other leaves, and whether their grace period is over. */
+  /** The rows with old values of other replicas, and whether their grace period is over. */
   readonly #old = new Map<Path, boolean>();
   #isScheduled = false;
 
@@ -61,6 +62,8 @@ export class Leftovers {
 
   /** Removes the leftovers in a later turn, because the caller may be a render. */
   add(map: Path): void {
+    // A deleted row with a stock shows its ledger, and so looks like leftovers to a table.
+    if (!hasLeftovers(this.#source.access, map)) return;
     this.#maps.add(map);
     if (this.#isScheduled) return;
     this.#isScheduled = true;
@@ -88,8 +91,8 @@ export class Leftovers {
   #remove(map: Path): void {
     const host = this.#source.access;
     try {
-      if (hasLeftovers(host, map) && this.#mayRemove(map))
-        unrecorded(this.#source, () => host.write(removalsUnder(host, map))).catch(() => {});
+      const edits = hasLeftovers(host, map) ? this.#editsFor(map) : [];
+      if (edits.length > 0) unrecorded(this.#source, () => host.write(edits)).catch(() => {});
     } catch {
       // The store is closed or may only read. Another replica removes the fields.
     }
@@ -97,15 +100,22 @@ export class Leftovers {
   }
 
   /** If the answer is about to change, the row is added again then. */
-  #mayRemove(map: Path): boolean {
+  #editsFor(map: Path): Edit[] {
     const host = this.#source.access;
     if (host.shared.replica?.hasUnlistedEdits(map)) return this.#awaitListing(map);
     const others = unclaimedIn(host, map);
-    if (others.some(({ id }) => wallMsOf(timeOf(id)) > host.nowMs() - KEEP_MS)) return false;
-    return others.length === 0 || (this.#old.get(map) ?? this.#awaitGrace(map));
+    if (others.length > 0 && deletionsKeeping(host, map).length > 0) {
+      const dots = new Clock();
+      for (const { id } of others) dots.add(...dotOfId(id));
+      // Their writers need the flag if they get the row only after its purge.
+      return editsOfHiding(host, map, (path, dot) => path !== map + EDITED_SUFFIX && !dots.has(dot!.actor, dot!.n));
+    }
+    if (others.some(({ id }) => wallMsOf(timeOf(id)) > host.nowMs() - KEEP_MS)) return [];
+    if (others.length > 0 && !this.#old.has(map)) this.#awaitGrace(map);
+    return others.length === 0 || this.#old.get(map) === true ? editsOfHiding(host, map, () => true) : [];
   }
 
-  #awaitListing(map: Path): false {
+  #awaitListing(map: Path): [] {
     if (this.#unlisted.size === 0) {
       const stop = this.#source.shared.refusals.subscribe(() => {
         stop();
@@ -114,16 +124,15 @@ export class Leftovers {
       });
     }
     this.#unlisted.add(map);
-    return false;
+    return [];
   }
 
-  #awaitGrace(map: Path): false {
+  #awaitGrace(map: Path): void {
     const end = (): void => {
       this.#old.set(map, true);
       this.add(map);
     };
     this.#old.set(map, false);
     idle(setTimeout(end, GRACE_MS));
-    return false;
   }
 }

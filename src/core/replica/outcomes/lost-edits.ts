@@ -1,47 +1,45 @@
 /**
- * Finds a leaf's edits of a row that another user has deleted concurrently, and lists them as unsaved among its refused
+ * Finds a replica's edits of a row that another user has deleted concurrently, and lists them as unsaved among its refused
  * writes. Otherwise that work would vanish silently, because no member has refused it.
  *
- * A row is a map with a record for each field. It exists while its field `id` has a value, and each update also sets
- * its flag `~edited`. A delete removes only the values that it has seen:
+ * A row is a map with a record for each field. It exists while it shows a value of its field `id`, and each update also sets
+ * its flag `~edited`. A delete hides only the values that it has seen (crdts/deletes/cover.ts):
  *
  *     both have the row        id = 't1', title = 'Tea'
  *     Ann, offline, updates    title = 'Coffee', ~edited
- *     Bob deletes the row      removes id and 'Tea'
+ *     Bob deletes the row      hides id and 'Tea'
  *     after the join           title = 'Coffee', ~edited, and no id
  *
- * Ann's leaf now lists title = 'Coffee' with the reason 'The row was deleted.' In general, the leaf's own values in a
- * row with `~edited` and no `id` are exactly its lost edits, whichever write reached a member first. Other replicas
- * leave those values in place for it to find (src/app/collections/writing/leftovers.ts). Stocks differ: a lost addition
- * shows only in the stock's flag, possibly without `~edited`, and stock-additions.ts has its amount.
+ * Ann's replica now lists title = 'Coffee' with the reason 'The row was deleted.' In general, its own values that show in a
+ * deleted row are exactly its lost edits. Once the row is purged, only `~edited` proves that the map was a row. Other replicas
+ * leave those values in place for it to find (src/app/collections/writing/leftovers.ts). lost-additions.ts handles stocks.
+ *
+ * A member lists its own edits too, which include those of its HTTP clients. It waits for no other member, so it lists them at once.
  *
  * A row that seems to have lost edits goes through these states:
  *
  *     suspected ──no event of its insert or delete can still be on its way──▶ copied to the row's key (lost-rows.ts)
  *     copied ──the edit is accepted, and a member has delivered its data──▶ listed
  *        ├──the edit is refused or withheld, and so is listed already──▶ forgotten
- *        └──the row comes back with the value, as by an undo──▶ forgotten, even if it was listed
+ *        └──the row comes back with the value, as by a restore──▶ forgotten, even if it was listed
  *
  * When a leaf reconnects, its upload may be acknowledged long before its download delivers the delete. The app would
  * then be told that the edit is saved. So edits of rows count as unsaved until a member has delivered the data that it
  * had when it connected.
  *
- * The edit's batch stays accepted, and its writes to other rows keep their effect. Members could not refuse it instead.
- * A member without rules gets several batches merged into one, as do the members that get them second-hand. And a
- * member cannot tell a deleted row from one that has yet to arrive, unless it waits for all other members.
+ * The edit's batch stays accepted, so its writes to other rows keep their effect, and a restore shows it.
  */
 import { toByteString } from '../../../../crdts/encoding/bytes.ts';
 import { Clock, clockOf } from '../../../../crdts/causality/clock.ts';
 import { isCorruptionError } from '../../../../crdts/engine/engine.ts';
-import { endOfName, endOfPrefix, parsePath, type Path, SYSTEM } from '../../../../crdts/encoding/path.ts';
+import { endOfName, endOfPrefix, type Path, SYSTEM, keyPrefixOf, TYPE_BYTES } from '../../../../crdts/encoding/path.ts';
 import { type Entry, ofKind, type StoredRecord } from '../../../../crdts/records/record.ts';
 import { EDITED_SUFFIX, ID_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
 import { openPath, stockRecordAt } from '../../../../crdts/stocks/stock-path.ts';
 import { isSeal, isStockFlag } from '../../../../crdts/stocks/stock-records.ts';
-import { encodeValue } from '../../../../crdts/types/register.ts';
 import { isOn } from '../../../../crdts/types/toggle.ts';
 import { endOfKeys } from '../../../../crdts/ordered/stored-map.ts';
-import { batchOf, dotOfId, timeOf, ROW_DELETED } from '../../cluster/notices.ts';
+import { batchOf, dotOfId, timeOf, ROW_DELETED, idOf } from '../../cluster/notices.ts';
 import type { Core } from '../../sync/core.ts';
 import type { Link } from '../../sync/link.ts';
 import { editsIn, encodeLostEdits, LOST_ROWS, type LostEdit, lostEditsAt } from './lost-rows.ts';
@@ -50,20 +48,40 @@ import type { RefusalInbox } from './refusal-inbox.ts';
 import type { RoleParts } from '../role.ts';
 import { StockAdditions } from '../stock/stock-additions.ts';
 import { REFUSED, refusalsIn } from './stored-refusals.ts';
+import type { Dot } from '../../../../crdts/causality/dot.ts';
+import { justBefore } from '../../../../crdts/causality/timestamp.ts';
+import type { Deletion } from '../../../../crdts/deletes/mark.ts';
+import { isMarkPath, MARK_SUFFIX } from '../../../../crdts/deletes/mark-path.ts';
+import { addToGroup } from '../../../../crdts/ordered/groups.ts';
+import { chainOf } from '../../../../crdts/types/chains.ts';
+import { deletionsEnding, editsOfAdditions, growthBeyond } from './lost-additions.ts';
+
+/** What a role knows about its own writes. */
+export interface Authorship {
+  /** Whether this replica has written the event for a user. */
+  readonly isOwn: (dot: Dot) => boolean;
+  /** Null on a member, whose writes are never refused. */
+  readonly outcomes: Outcomes | null;
+}
+
+/** All rows with a key are examined again after at least this many edits were listed, to forget those that have left the list. */
+const PASS_EDITS_MIN = 1_000;
 
 export class LostEdits {
   readonly #parts: RoleParts;
   readonly #core: Core;
   readonly #refusals: RefusalInbox;
-  readonly #outcomes: Outcomes;
-  readonly #additions: StockAdditions;
+  readonly #isOwn: Authorship['isOwn'];
+  readonly #outcomes: Outcomes | null;
+  /** Null on a member. */
+  readonly #additions: StockAdditions | null;
   /**
-   * Events with an earlier timestamp are not this store's. An ephemeral store may take over the writer id of an earlier
+   * Events with an earlier timestamp are not this store's. An ephemeral leaf may take over the writer id of an earlier
    * store, and must not list that store's edits. For other stores, this is 0.
    */
   readonly #startTime: number;
   /**
-   * The rows whose `id`, `~edited` or stock has changed since the last `advance`. A row is named by the path of its
+   * The rows whose `id`, `~edited`, stock or marked key has changed since the last `advance`. A row is named by the path of its
    * map.
    */
   readonly #touched = new Set<Path>();
@@ -75,6 +93,7 @@ export class LostEdits {
   readonly #copied = new Map<Path, { readonly dots: Clock; readonly isDue: () => boolean }>();
   /** False until some row gets a key. This saves one lookup for each row during a first sync. */
   #mayHaveKeys: boolean;
+  #editsUntilPass = 0;
   readonly #metLinks = new WeakSet<Link>();
   /**
    * Set while the leaf downloads data that may include a delete. `dots` are its own events that set `~edited`, which
@@ -82,16 +101,22 @@ export class LostEdits {
    */
   #download: { readonly dots: Clock; readonly isDelivered: () => boolean } | null = null;
 
-  constructor(parts: RoleParts, refusals: RefusalInbox, outcomes: Outcomes) {
+  constructor(parts: RoleParts, refusals: RefusalInbox, { isOwn, outcomes }: Authorship) {
     this.#parts = parts;
     this.#core = parts.core;
     this.#refusals = refusals;
+    this.#isOwn = isOwn;
     this.#outcomes = outcomes;
-    this.#additions = new StockAdditions(parts, (dots) => this.#watch(dots));
-    this.#startTime = parts.isEphemeral ? 1_000 * Math.floor(parts.now().wallMs) : 0;
-    for (const [key] of parts.core.engine.store.range(LOST_ROWS, endOfKeys(LOST_ROWS)))
-      this.#suspected.add(key.slice(LOST_ROWS.length));
+    this.#additions = outcomes && new StockAdditions(parts, (dots) => this.#watch(dots));
+    this.#startTime = parts.isEphemeral && outcomes !== null ? 1_000 * Math.floor(parts.now().wallMs) : 0;
+    this.#suspectAll();
     this.#mayHaveKeys = this.#suspected.size > 0;
+  }
+
+  #suspectAll(): void {
+    for (const [key] of this.#core.engine.store.range(LOST_ROWS, endOfKeys(LOST_ROWS)))
+      this.#suspected.add(key.slice(LOST_ROWS.length));
+    this.#editsUntilPass = Math.max(PASS_EDITS_MIN, this.#suspected.size);
   }
 
   /**
@@ -100,12 +125,16 @@ export class LostEdits {
    */
   changed(path: Path, before: StoredRecord, after: StoredRecord): void {
     try {
-      this.#additions.changed(path, before, after);
+      this.#additions?.changed(path, before, after);
     } catch (error) {
       // A corrupt record must not make this throw. The change is applied already, and the caller must still report it
       // to the other components.
       if (!isCorruptionError(error)) throw error;
     }
+    if (isMarkPath(path) || this.#core.engine.marks.has(path))
+      return void this.#touched.add(keyPrefixOf(path) + TYPE_BYTES.map);
+    // A member's users edit only the rows that it shows. Its other writes to such rows, as by an import, are not their work.
+    if (this.#outcomes === null && this.#parts.links.source === null) return;
     // The path is tested first, because `after.entries` would read all of a large counter.
     if (isStockFlag(path) && isSeal(path, after.entries)) this.#touched.add(path.slice(0, endOfName(path, 0) + 1));
     const suffix = path.endsWith(ID_SUFFIX) ? ID_SUFFIX : EDITED_SUFFIX;
@@ -117,8 +146,8 @@ export class LostEdits {
   /** Moves the rows through their states. Call it after each input to the replica, and before each commit. */
   advance(): void {
     const { store } = this.#core.engine;
-    this.#additions.advance();
-    for (const link of this.#core.memberLinks) {
+    this.#additions?.advance();
+    for (const link of this.#outcomes === null ? [] : this.#core.memberLinks) {
       if (!link.isReady || this.#metLinks.has(link)) continue;
       this.#metLinks.add(link);
       if (!link.toCome.isEmpty) unlessCorrupt(() => this.#keepUnsaved(link.peer.behind));
@@ -126,7 +155,7 @@ export class LostEdits {
     for (const map of this.#touched) {
       this.#touched.delete(map);
       const flag = this.#download && clockOf(this.#core.engine.storedRecord(map + EDITED_SUFFIX)?.entries ?? []);
-      if (flag?.isEmpty === false && this.#outcomes.of(flag) === 'pending')
+      if (flag?.isEmpty === false && this.#outcomes?.of(flag) === 'pending')
         unlessCorrupt(() => this.#keepUnsaved(flag));
       if (!this.#mayHaveKeys || store.get(LOST_ROWS + map) === undefined) {
         if (unlessCorrupt(() => this.#ownEditsAt(map).length === 0)) continue;
@@ -148,9 +177,10 @@ export class LostEdits {
       this.#copied.set(map, wait);
       break;
     }
+    if (this.#editsUntilPass <= 0) this.#suspectAll();
     if (this.#download?.isDelivered()) {
       for (const map of this.#suspected) if (unlessCorrupt(() => this.#examine(map))) this.#suspected.delete(map);
-      this.#outcomes.unlisted.removeAll(this.#download.dots);
+      this.#outcomes?.unlisted.removeAll(this.#download.dots);
       this.#download = null;
     }
   }
@@ -162,77 +192,92 @@ export class LostEdits {
     const download = (this.#download ??= { dots: new Clock(), isDelivered: this.#watchDelivery() });
     for (const { actor, n, path } of this.#core.engine.walk(own, Infinity))
       if (path.endsWith(EDITED_SUFFIX))
-        for (const clock of [download.dots, this.#outcomes.unlisted]) clock.add(actor, n);
+        for (const clock of [download.dots, this.#outcomes!.unlisted]) clock.add(actor, n);
     return true;
   }
 
+  #shown(path: Path): readonly Entry[] {
+    return this.#parts.shown(path, this.#core.engine.read(path));
+  }
+
   #has(path: Path): boolean {
-    return hasValue(this.#parts.shown(path, this.#core.engine.read(path)));
+    return hasValue(this.#shown(path));
   }
 
-  /** Returns the values that this leaf has entered in the row, and that a delete of the row has hidden. */
+  #isRefused(edit: Pick<LostEdit, 'id'>): boolean {
+    return this.#outcomes?.isListedAsUnsaved(eventsOf([edit])) === true;
+  }
+
+  /** Returns the values that this replica has entered in the row, and that a delete of the row has not seen. */
   #ownEditsAt(map: Path): LostEdit[] {
-    const { core, replica } = this.#parts;
-    if (!replica.reach.holds(map)) return [];
-    // If a new row has the same id, it shows the surviving values, so they are not lost. Only additions to stocks are,
-    // because the insert has sealed the old row's stocks and started new ones.
-    if (this.#has(map + ID_SUFFIX))
-      return this.#additions
-        .flagsUnder(map)
-        .filter((flag) => isSeal(flag, core.engine.read(flag).entries))
-        .flatMap((flag) => this.#ownEditsIn(flag, core.engine.read(flag)));
-    const isEdited = this.#has(map + EDITED_SUFFIX);
-    // Without `~edited`, the map may not be a row at all. Only an addition to a stock, made while the map was a row,
-    // counts as an edit then. The other values were written to a plain map.
-    if (!isEdited && !this.#additions.under(map).some(({ wasInRow }) => wasInRow)) return [];
-    return [...core.engine.records(map, endOfPrefix(map))]
-      .filter(([path]) => isEdited || isStockFlag(path))
-      .flatMap(([path, record]) => this.#ownEditsIn(path, record));
-  }
-
-  #ownEditsIn(path: Path, record: StoredRecord): LostEdit[] {
-    const { history, shown } = this.#parts;
-    const isOwn = ({ id }: LostEdit): boolean =>
-      history?.runs.has(dotOfId(id)[0]) === true && timeOf(id) >= this.#startTime;
-    const edits = editsIn(path, shown(path, record)).filter(isOwn);
-    return isStockFlag(path) ? edits.flatMap((flag) => this.#withAdditions(flag)) : edits;
-  }
-
-  /**
-   * Returns a stock's flag, followed by one edit for each counter of its ledger, with the sum of the lost additions.
-   * Refused and withheld additions are left out, because they are listed already. If no addition is left, it returns
-   * nothing.
-   */
-  #withAdditions(flag: LostEdit): LostEdit[] {
-    const sums = new Map<Path, { readonly id: string; readonly amount: number }>();
-    for (const { id, line, amount } of this.#additions.under(flag.path)) {
-      if (this.#outcomes.isListedAsUnsaved(eventsOf([{ id }]))) continue;
-      sums.set(line, { id, amount: amount + (sums.get(line)?.amount ?? 0) });
+    const { engine } = this.#core;
+    if (!this.#parts.replica.reach.holds(map)) return [];
+    const cover = engine.marks.coverAt(map);
+    // The others hide a document, a file or a clearing reference.
+    const deletions = cover?.deletions.filter((each) => each.parent === undefined || each.reference) ?? [];
+    const exists = this.#has(map + ID_SUFFIX);
+    const isDeletedRow =
+      !exists && (this.#has(map + EDITED_SUFFIX) || Boolean(cover?.hiding((path) => engine.read(path).entries).length));
+    if (!isDeletedRow && deletions.length === 0 && this.#additions?.hasAnyUnder(map) !== true) return [];
+    const edits: LostEdit[] = [];
+    const stocks = new Map<Path, Path[]>();
+    for (const [path, record] of [...engine.records(map, endOfPrefix(map))]) {
+      const stock = stockRecordAt(path);
+      if (stock === null && isDeletedRow) edits.push(...this.#ownEditsIn(path, this.#parts.shown(path, record)));
+      if (stock?.line?.sign === '+') addToGroup(stocks, openPath(stock.map, stock.generation), path);
     }
-    const lines = Array.from(sums, ([path, { id, amount }]): LostEdit => {
-      return { ...flag, path, id, fields: parsePath(path).fields, type: 'counter', value: encodeValue(amount) };
+    for (const [flag, lines] of stocks) {
+      // A new row with the same id shows the other values, but has sealed the old row's stocks.
+      if (exists && !isSeal(flag, this.#shown(flag))) continue;
+      const ending = deletionsEnding(engine.read(flag).entries, deletions);
+      const own = this.#ownEditsIn(flag, this.#shown(flag));
+      const additions =
+        ending.length > 0
+          ? lines.flatMap((line) => this.#additionsBeyond(ending, line))
+          : (own.length > 0 &&
+              this.#additions?.under(flag).filter((each) => exists || isDeletedRow || each.wasInRow)) ||
+            [];
+      const lost = editsOfAdditions(additions.filter((each) => !this.#isRefused(each)));
+      if (lost.length > 0) edits.push(...own, ...lost);
+    }
+    return edits;
+  }
+
+  #ownEditsIn(path: Path, shown: readonly Entry[]): LostEdit[] {
+    return editsIn(path, shown).filter(({ id }) => {
+      const [actor, n] = dotOfId(id);
+      return timeOf(id) >= this.#startTime && this.#isOwn({ actor, n });
     });
-    return lines.length === 0 ? [] : [flag, ...lines];
+  }
+
+  #additionsBeyond(deletions: readonly Deletion[], line: Path): { id: string; line: Path; amount: number }[] {
+    const isOwn = (entry: Entry): boolean => entry.time >= this.#startTime && this.#isOwn(entry);
+    return growthBeyond(deletions, this.#core.engine.read(line).entries, isOwn).map(([entry, amount]) => {
+      const id = idOf(entry.time, entry);
+      // If the chain's last addition was refused, that has this id in the list.
+      const earlier = idOf(justBefore(entry.time), { actor: entry.actor, n: chainOf(entry).begin });
+      return { id: this.#isRefused({ id }) ? earlier : id, line, amount };
+    });
   }
 
   /**
    * Copies the row's lost edits to its key, and forgets those whose value is back in the row. Returns false, and
    * changes nothing, while `id` may be missing for another reason than a delete. That is so while a record may be
-   * corrupt, or while the causal context of `id` or `~edited` shows that events have yet to arrive.
+   * corrupt, or while the causal context of `id`, `~edited` or the marks shows that events have yet to arrive.
    */
   #examine(map: Path): boolean {
     const { engine } = this.#core;
     const awaitsEvents = (path: Path): boolean => engine.causalContextOf(engine.read(path), path)?.isEmpty === false;
-    if (awaitsEvents(map + ID_SUFFIX) || awaitsEvents(map + EDITED_SUFFIX) || this.#parts.contents.isDoubtful)
-      return false;
+    const paths = [map + ID_SUFFIX, map + EDITED_SUFFIX, keyPrefixOf(map) + MARK_SUFFIX];
+    if (paths.some(awaitsEvents) || this.#parts.contents.isDoubtful) return false;
     const edits = new Map(this.#ownEditsAt(map).map((edit) => [edit.id, edit]));
-    const paths = new Set(Array.from(edits.values(), ({ path }) => path));
+    const edited = new Set(Array.from(edits.values(), ({ path }) => path));
     const returned: string[] = [];
     const exists = this.#has(map + ID_SUFFIX);
     for (const edit of lostEditsAt(engine.store, map) ?? []) {
       // A follower tab may have added to the stock since the copy was made. The current sum includes the copied one,
       // and replaces it.
-      if (!edit.isListed && paths.has(edit.path) && stockRecordAt(edit.path) !== null) continue;
+      if (!edit.isListed && edited.has(edit.path) && stockRecordAt(edit.path) !== null) continue;
       const isDismissed = edit.isListed && engine.store.get(REFUSED + edit.id) === undefined;
       if (!(exists && this.#isBackInRow(edit))) {
         // A dismissed edit is remembered while its value is still in the record, or it would be listed again.
@@ -245,8 +290,8 @@ export class LostEdits {
   }
 
   /**
-   * Whether the row, which exists again, has this edit's value. Registers are compared by value, because the undo of a
-   * delete writes the values again under new dots.
+   * Whether the row, which exists again, has this edit's value. Registers are compared by value, because a new row may
+   * have the same one, and an undo of 0.6.0 writes it again under a new dot.
    */
   #isBackInRow(edit: LostEdit): boolean {
     const { engine } = this.#core;
@@ -254,21 +299,25 @@ export class LostEdits {
     // A stock's ledger outlives the row, so its counters prove nothing. They count only while their generation's flag
     // is on.
     const stock = stockRecordAt(path);
-    if (stock !== null) return isOn(engine.read(openPath(stock.map, stock.generation)).entries, 0);
-    if (type === 'counter') return engine.pathOf(...dotOfId(id)) !== null;
+    if (stock !== null) return isOn(this.#shown(openPath(stock.map, stock.generation)), 0);
+    const [actor, n] = dotOfId(id);
+    if (type === 'counter')
+      return (
+        engine.pathOf(actor, n) !== null &&
+        !engine.marks.coverAt(path)?.deletions.some(({ seen }) => seen.has(actor, n))
+      );
     const [{ value } = edit] = refusalsIn(engine.store, id, `${id}\0`);
     const isSame = ({ body }: Entry): boolean => type !== 'register' || toByteString(body) === toByteString(value);
-    return ofKind(engine.read(path).entries, 'live').some(isSame);
+    return ofKind(this.#shown(path), 'live').some(isSame);
   }
 
   /** Adds the row's copied edits to the refused writes, except those that are there already. */
   #list(map: Path): true {
     // The edits are read again, because a stock's sum is lower if one of its additions was refused since the copy.
     const current = new Map(this.#ownEditsAt(map).map((edit) => [edit.id, edit]));
-    const edits = (lostEditsAt(this.#core.engine.store, map) ?? []).filter(
-      (edit) => !this.#outcomes.isListedAsUnsaved(eventsOf([edit])),
-    );
+    const edits = (lostEditsAt(this.#core.engine.store, map) ?? []).filter((edit) => !this.#isRefused(edit));
     const added = edits.filter(({ isListed }) => !isListed).map((edit) => current.get(edit.id) ?? edit);
+    this.#editsUntilPass -= added.length;
     const sizes = new Map<string, number>();
     for (const { id } of added) sizes.set(batchOf(id), (sizes.get(batchOf(id)) ?? 0) + 1);
     const refusal = {
@@ -294,10 +343,10 @@ export class LostEdits {
    */
   #update(map: Path, edits: readonly LostEdit[]): void {
     this.#store(map, edits.length === 0 ? null : edits);
-    this.#copied.get(map)?.dots.forEach((actor, from, to) => this.#outcomes.unlisted.remove(actor, from, to));
+    this.#copied.get(map)?.dots.forEach((actor, from, to) => this.#outcomes?.unlisted.remove(actor, from, to));
     this.#copied.delete(map);
     const dots = eventsOf(edits.filter(({ isListed }) => !isListed));
-    this.#outcomes.unlisted.addAll(dots);
+    this.#outcomes?.unlisted.addAll(dots);
     if (!dots.isEmpty) this.#copied.set(map, { dots, isDue: this.#watch(dots) });
   }
 
@@ -307,6 +356,7 @@ export class LostEdits {
    * called.
    */
   #watch(dots: Clock): () => boolean {
+    if (this.#outcomes === null) return () => true;
     const [outcome, isDelivered] = [this.#outcomes.watch(dots), this.#watchDelivery()];
     return () => [isDelivered(), outcome() !== 'pending'].every(Boolean);
   }

@@ -1,9 +1,9 @@
 /**
  * Reads the *leftovers* of a deleted row: the values that were written concurrently with the delete, and so survived
- * it. No collection shows them. The leaf that wrote them lists them as unsaved, and lost-edits.ts has an example.
+ * it. No collection shows them. The replica that wrote them lists them as unsaved, and lost-edits.ts has an example.
  *
  * This file has the parts that other code needs too. It finds the values that users have entered among the leftovers,
- * and defines the local key in which a leaf stores its copy of them:
+ * and defines the local key in which a replica stores its copy of them:
  *
  *     h s l <path of the row's map> → checksum, then per edit: whether it is listed, its path, its `RefusedRecord`
  *
@@ -23,10 +23,9 @@ import { isEntered } from '../../../../crdts/causality/timestamp.ts';
 import { counterValue } from '../../../../crdts/types/counter.ts';
 import { decodeValue, encodeValue } from '../../../../crdts/types/register.ts';
 import { isOn } from '../../../../crdts/types/toggle.ts';
-import type { Identity } from '../../cluster/identity.ts';
-import { dotOfId, idOf, readRecord, type RefusedRecord, writeRecord } from '../../cluster/notices.ts';
+import { idOf, readRecord, type RefusedRecord, writeRecord } from '../../cluster/notices.ts';
 import { readChecksummed, withChecksum } from '../../sync/checksummed.ts';
-import { hasLeftovers, type UnclaimedEdit } from '../../../../crdts/rows/leftovers.ts';
+import { mayHaveLeftovers, type UnclaimedEdit } from '../../../../crdts/rows/leftovers.ts';
 import { isStockFlag } from '../../../../crdts/stocks/stock-records.ts';
 
 export const LOST_ROWS: Key = 'h\0\0sl';
@@ -46,8 +45,7 @@ export interface LostEdit extends RefusedRecord {
  * position, defaults, values that an undo has restored, and documents. It also leaves out a move to the trash, because
  * the delete has done what that user wanted.
  *
- * For a stock, it returns only the flag that each addition sets. The stock's ledger outlives the row, so it does not
- * tell which additions were lost. Only their writer knows those amounts (stock-additions.ts).
+ * For a stock, it returns only the flag that each addition sets. lost-additions.ts finds the amounts.
  */
 export function editsIn(path: Path, entries: readonly Entry[]): LostEdit[] {
   const { key, fields, type, element } = parsePath(path);
@@ -68,35 +66,32 @@ export function editsIn(path: Path, entries: readonly Entry[]): LostEdit[] {
 
 interface RowReplica {
   readonly engine: Engine;
-  readonly identity?: Pick<Identity, 'nodes' | 'nodeOf'> | undefined;
 }
 
 /** The host of a store or space, with the optional access to its engine that `unclaimedIn` needs. */
 export type RowHost = Host<unknown> & { readonly context?: { readonly observed: RowReplica | undefined } | undefined };
 
 /**
- * Returns the *unclaimed* leftovers of a row: values that a leaf may have written, and that this store has not copied
+ * Returns the *unclaimed* leftovers of a row: values that users have entered, and that this store has not copied
  * to the row's key. They should not be removed yet. The user who would remove them has never seen them, and their
  * writer needs them to find out that its edit was lost.
  */
 export function unclaimedIn(host: RowHost, map: Path): UnclaimedEdit[] {
   const observed = host.context?.observed;
-  return observed !== undefined && hasLeftovers(host, map) ? unclaimedAmongLeftovers(observed, map) : [];
+  return observed !== undefined && mayHaveLeftovers(host, map) ? unclaimedAmongLeftovers(observed, map) : [];
 }
 
 /** Like `unclaimedIn`, for a row that is known to have leftovers. */
-export function unclaimedAmongLeftovers({ engine, identity }: RowReplica, map: Path): UnclaimedEdit[] {
+export function unclaimedAmongLeftovers({ engine }: RowReplica, map: Path): UnclaimedEdit[] {
   const copied = new Set(lostEditsAt(engine.store, map)?.map(({ id }) => id));
-  const mayBeOfLeaf = (id: string): boolean =>
-    identity?.nodes().get(identity.nodeOf(dotOfId(id)[0]) ?? '')?.entry.role !== 'member';
   return [...engine.records(map, endOfPrefix(map))]
-    .flatMap(([path, { entries }]) => editsIn(path, entries))
-    .filter(({ id }) => !copied.has(id) && mayBeOfLeaf(id))
+    .flatMap(([path, { entries }]) => editsIn(path, engine.marks.coverAt(map)?.show(path, entries) ?? entries))
+    .filter(({ id }) => !copied.has(id))
     .map(({ id, path }) => ({ id, path, isStockFlag: isStockFlag(path) }));
 }
 
 /**
- * Returns the edits under a row's key, or null if that key is absent or corrupt. The list is empty while the leaf
+ * Returns the edits under a row's key, or null if that key is absent or corrupt. The list is empty while the replica
  * suspects a loss, but may not have received the whole delete yet.
  */
 export const lostEditsAt = (store: OrderedStore, map: Path): LostEdit[] | null =>

@@ -1,8 +1,8 @@
 /**
- * Remembers the amounts of a leaf's latest additions to the stocks in rows. If such a row is deleted concurrently,
- * ../outcomes/lost-edits.ts lists those amounts as unsaved, so that the user can enter them again.
+ * Remembers the amounts of a leaf's latest additions to the stocks in rows, for a delete that leaves no mark: one that is purged by
+ * force, or the erasing delete of 0.6.0. ../outcomes/lost-edits.ts then lists those amounts as unsaved.
  *
- * A delete leaves a stock's ledger as it is, and only removes the flag that says that the stock exists. So the ledger
+ * Such a delete leaves a stock's ledger as it is, and only removes the flag that says that the stock exists. So the ledger
  * does not tell which additions the delete had seen. But every addition also writes that flag. If this leaf's dot is
  * still on the flag after the delete, then the delete has missed the leaf's last addition. The additions that were not
  * yet saved when the last one was written count as missed too. For example:
@@ -124,13 +124,9 @@ export class StockAdditions {
     return [...stored].flatMap(([, value]) => readChecksummed(value, readAddition) ?? []);
   }
 
-  /** Returns the paths of the flags that have additions in this row. */
-  flagsUnder(map: Path): Path[] {
-    // This leaf has never stored an addition. Skipping the lookup matters, because a first sync calls this for every
-    // row.
-    if (this.#savedTime === 0 && this.#unsavedId === '') return [];
-    const records = this.under(map).flatMap(({ line }) => stockRecordAt(line) ?? []);
-    return [...new Set(records.map((record) => openPath(record.map, record.generation)))];
+  hasAnyUnder(map: Path): boolean {
+    // Most leaves have never stored an addition. Skipping the lookup matters, because a first sync calls this for every row.
+    return (this.#savedTime !== 0 || this.#unsavedId !== '') && this.under(map).length > 0;
   }
 
   #hasOwnDot({ entries }: StoredRecord): boolean {

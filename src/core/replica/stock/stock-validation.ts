@@ -178,7 +178,8 @@ function checkOwnLines(map: Path, own: readonly LineChange[], ledgers: Ledgers, 
     const wasAllowed = stored.allowsShortfallIn(generation);
     if (isAllowance(line)) {
       const createsStock = generation >= firstNewGeneration && changedAfter.isOpen(generation);
-      if (!wasAllowed && !createsStock) return refusalOf(change.path, NOT_NEW);
+      // Each of two concurrent inserts of a row begins a generation of its own.
+      if (!wasAllowed && !createsStock && !stored.allowsShortfall) return refusalOf(change.path, NOT_NEW);
     } else if (isHappened(line)) {
       // An allowance in the same batch counts. If the leaf may not write it, the branch above refuses the batch.
       if (!wasAllowed && !changedAfter.allowsShortfallIn(generation)) return refusalOf(change.path, STRICT);
@@ -293,6 +294,8 @@ export function* writesIn(batch: ProposedBatch): Generator<[Path, ProposedWrite]
   for (const change of batch.changes) {
     if (stockRecordAt(change.path) !== null) continue;
     if (change.marking !== undefined) {
+      // Attaching leftovers to a deletion changes nothing that users see (crdts/rows/leftovers.ts).
+      if (change.marking.actions.length + change.marking.follows.length === 0) continue;
       // A mark that hides nothing here is still a delete, which some rule must allow.
       const key = keyPrefixOf(change.path);
       keysWithValues ??= new Set(batch.changes.flatMap(({ path, marking }) => (marking ? [] : keyPrefixOf(path))));

@@ -20,7 +20,7 @@ import {
   TRASHED,
 } from '../../../../../crdts/rows/row-layout.ts';
 import { StockHandle } from '../../../../../crdts/stocks/stock.ts';
-import { sealsOf } from '../../../../../crdts/stocks/stock-records.ts';
+import { editsOfNewStock } from '../../../../../crdts/stocks/stock-records.ts';
 import { setRegister } from '../../../../../crdts/types/register.ts';
 import type { Value } from '../../../../../crdts/encoding/value.ts';
 import type { DescribedCollection } from '../../../../core/schema/catalog.ts';
@@ -42,6 +42,7 @@ import { overLeftovers } from '../../../../../crdts/rows/leftovers.ts';
 import { additionsOf } from '../../../../../crdts/types/counter-additions.ts';
 import { unclaimedIn } from '../../../../core/replica/outcomes/lost-rows.ts';
 import { editedFlagOf } from '../../../../core/schema/row-changes.ts';
+import { randomNumber } from '../../../../platform/system/row-ids.ts';
 
 export interface GivenRow {
   readonly id: string;
@@ -105,7 +106,7 @@ export class RowPlan implements ProposedRow {
     if (position !== undefined) edits.push({ ...setRegister(map + ORDER_SUFFIX, position, 0), origin: 'default' });
     host.write(state === 'leftovers' ? overLeftovers(host, map, edits, unclaimedIn(host, map)) : edits);
     for (const [path, amount] of this.#newStocks) {
-      if (state !== 'present') host.write(sealsOf(host, path));
+      if (state !== 'present') host.write(editsOfNewStock(host, path, randomNumber()));
       new StockHandle(host, path).add(amount);
     }
   }

@@ -25,7 +25,7 @@ import {
   suffixOf,
 } from '../../../../../crdts/rows/row-layout.ts';
 import { stockRecordAt } from '../../../../../crdts/stocks/stock-path.ts';
-import { sealsOf } from '../../../../../crdts/stocks/stock-records.ts';
+import { editsOfNewStock } from '../../../../../crdts/stocks/stock-records.ts';
 import { setRegister } from '../../../../../crdts/types/register.ts';
 import { Refusal } from '../../../../core/quorum/operations.ts';
 import { editsOfUpdate, reservationOf, rowExists } from '../../../../core/schema/row-changes.ts';
@@ -42,6 +42,7 @@ import { VALUE } from '../values.ts';
 import { batchingHostAt } from '../store-host.ts';
 import { overLeftovers } from '../../../../../crdts/rows/leftovers.ts';
 import { unclaimedIn } from '../../../../core/replica/outcomes/lost-rows.ts';
+import { randomNumber } from '../../../../platform/system/row-ids.ts';
 
 const EDIT = object({
   field: TEXT,
@@ -116,7 +117,7 @@ export function writeRow(places: ApiPlaces, request: RowWrite): void {
   if (edits.length > 0 || ofStocks.length === 0) void writeEdits(row, edits);
   for (const { field, op, value } of ofStocks) {
     const stock = row.map().field(field).stock();
-    if (request.isInsert) void host.write(sealsOf(host, stock.path));
+    if (request.isInsert) void host.write(editsOfNewStock(host, stock.path, randomNumber()));
     stock[op](value);
   }
 }
