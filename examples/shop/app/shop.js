@@ -10,16 +10,11 @@
 import { collection, defineCollection, field, stock } from 'hearsay/collections';
 import { codeOf, formsOf } from './barcodes.js';
 
-/**
- * `price` is the number from the file, such as 24.9. All arithmetic uses whole cents.
- *
- * Products have no trash. No till deletes one, and a trashed product would block the import of its id. `hearsay undelete` brings
- * back those that a command has deleted.
- */
+/** `price` is the number from the file, such as 24.9. All arithmetic uses whole cents. */
 export const PRODUCTS = defineCollection(
   'products',
   { name: '', price: 0, barcode: '', isStrict: false, left: stock() },
-  { indexes: ['name', 'barcode', 'left'], search: ['name', 'barcode'], trash: false },
+  { indexes: ['name', 'barcode', 'left'], search: ['name', 'barcode'] },
 );
 
 /**

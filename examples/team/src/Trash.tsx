@@ -1,4 +1,4 @@
-/** The team's deleted projects and tasks. The server purges each one after `TRASH_DAYS`. */
+/** The team's deleted projects and tasks. Each can be restored for `TRASH_DAYS`. */
 import { useCollection, useLive } from 'hearsay/react';
 import { canDelete, canManage, type Member, projects, tasks, TRASH_DAYS } from './schema.ts';
 import { counted, useAction } from './ui.tsx';

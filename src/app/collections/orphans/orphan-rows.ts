@@ -6,9 +6,10 @@
  *     this replica's write                  listed as unsaved    after the app dismisses it
  *     the insert, under that parent         all its values       it joins the parent's delete (dismissal.ts)
  *     the same, if the parent is erased     all its values       it is deleted by itself, and can be restored
- *     a move, or an edit of the row         its own values       the row stays stored
+ *     a move                                it and later edits   the row stays stored
+ *     any other write to the row            its own values       the row stays stored
  *
- * The last kind stays because the row may hold other users' work, and shows again once somebody moves it. An insert also stays
+ * The last two stay because the row may hold other users' work, and shows again once somebody moves it. An insert also stays
  * for as long as its parent is an orphan itself.
  *
  * A row that only the trash of 0.6.0 hides is not listed.
@@ -17,7 +18,7 @@ import { Clock, clockFrom, clockOf } from '../../../../crdts/causality/clock.ts'
 import { endOfPrefix, keyPrefix, type Path, TYPE_BYTES } from '../../../../crdts/encoding/path.ts';
 import { type Entry, ofKind } from '../../../../crdts/records/record.ts';
 import type { Edit } from '../../../../crdts/records/records.ts';
-import { EDITED_SUFFIX, ID, ID_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
+import { ID, ID_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
 import { isEntered } from '../../../../crdts/causality/timestamp.ts';
 import { rivals } from '../../../../crdts/types/register.ts';
 import { idOf } from '../../../core/cluster/notices.ts';
@@ -86,7 +87,7 @@ export class OrphanRows implements OrphanFinder {
     const map = table.pathOf(id);
     const winnerOf = (reference: Reference): Entry => rivals(source.entries(map + suffixOfReference(reference)), 0)[0]!;
     const ids = rivals(source.entries(map + ID_SUFFIX), 0).filter(this.#isOwn);
-    const inserted = lost.filter((reference) => ids.some((each) => this.#cameWith(winnerOf(reference), each, map)));
+    const inserted = lost.filter((reference) => ids.some((each) => this.#cameWith(winnerOf(reference), each)));
     if (inserted.length === lost.length) {
       const entry = winnerOf(lost[0]!);
       const records = (): ReturnType<Orphan['records']> => recordsUnder(table, map);
@@ -94,8 +95,11 @@ export class OrphanRows implements OrphanFinder {
     }
     // An undo enters nothing new, but it can move a row.
     const moves = lost.map(winnerOf).filter(this.#isOwn);
+    // What the mover has written earlier was saved, and the move stands for it.
+    const sinceTime = moves.length === 0 ? 0 : Math.min(...moves.filter(isEntered).map(({ time }) => time));
+    const moved = clockOf(moves);
     const isListed = (entry: Entry): boolean =>
-      this.#isOwn(entry) && (isEntered(entry) || clockOf(moves).has(entry.actor, entry.n));
+      moved.has(entry.actor, entry.n) || (this.#isOwn(entry) && isEntered(entry) && entry.time >= sinceTime);
     const records = recordsUnder(table, map, isListed).filter(({ fields }) => fields[0] !== ID);
     if (records.length === 0) return undefined;
     const entry =
@@ -118,14 +122,11 @@ export class OrphanRows implements OrphanFinder {
 
   /**
    * Whether the row's insert has written a reference, and not a later move. On a leaf, the events of a batch have one
-   * timestamp. On a member they do not, but a move also writes `~edited`, and an insert does not.
+   * timestamp. On a member, each is at most a microsecond later than the previous one.
    */
-  #cameWith(reference: Entry, id: Entry, map: Path): boolean {
-    if (reference.actor !== id.actor || !isEntered(reference)) return false;
-    if (this.#table.hub.source.isLeaf) return reference.time === id.time;
-    return (
-      reference.time === id.time || ofKind(this.#table.hub.source.entries(map + EDITED_SUFFIX), 'live').length === 0
-    );
+  #cameWith(reference: Entry, id: Entry): boolean {
+    const gapMax = this.#table.hub.source.isLeaf ? 0 : Math.abs(reference.n - id.n);
+    return reference.actor === id.actor && isEntered(reference) && Math.abs(reference.time - id.time) <= gapMax;
   }
 
   #removal(id: string, lost: readonly Reference[]): Edit[] {

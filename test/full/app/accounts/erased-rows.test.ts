@@ -1,4 +1,4 @@
-/** A row that a device has moved out of a parent, and that the parent's purge erases: what the device gets back, and `saveAgain`. */
+/** A row that a device has moved out of a parent, and that the parent's forced purge erases: what the device gets back, and `saveAgain`. */
 import 'fake-indexeddb/auto';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
@@ -99,8 +99,8 @@ async function setUp({ hasRules = true, isPage = false, expiryGraceMs = 100, may
   await ann.synced();
   const purge = async (id = 'p'): Promise<void> => {
     await collection(member, projects).delete(id);
-    await collection(member, projects).purge(id);
-    await eventually(() => expect([...member.keys('tasks/'), ...member.keys('steps/')]).toEqual([]));
+    await collection(member, projects).purge(id, { force: true });
+    await eventually(() => expect([...hostOf(member).shared.replica!.markedKeys('')]).toEqual([]));
   };
   return { member, proxy, ann, openAnn, purge };
 }

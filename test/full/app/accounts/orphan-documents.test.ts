@@ -3,24 +3,15 @@ import 'fake-indexeddb/auto';
 import { afterEach, expect, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import * as Y from 'yjs';
-import { keyPrefix, typed } from '../../../../crdts/encoding/path.ts';
-import { ID_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
-import { eraserOf } from '../../../../src/api/http/data/rows/cascade.ts';
 import { refusedActions } from '../../../../src/app/accounts/index.ts';
-import { collection, defineCollection, defineRules, defineSchema, ref } from '../../../../src/app/collections/index.ts';
-import { outlineOf } from '../../../../src/app/collections/schema-description/outline.ts';
-import { HearsayProvider, refusedDocument } from '../../../../src/app/documents/yjs.ts';
+import { collection, defineCollection, defineRules, defineSchema } from '../../../../src/app/collections/index.ts';
+import { HearsayProvider, refusedDocument, refusedPassages } from '../../../../src/app/documents/yjs.ts';
 import { undoHistory } from '../../../../src/app/live/index.ts';
-import { hostOf } from '../../../../crdts/handles/host-owner.ts';
 import { open as openPage } from '../../../../src/browser/open.ts';
-import { NODES } from '../../../../src/core/cluster/node-record.ts';
-import { Catalog } from '../../../../src/core/schema/catalog.ts';
-import { eraseCascade } from '../../../../src/core/schema/row-changes.ts';
 import { generateKey, issueToken, type OpenOptions, type Store } from '../../../../src/index.ts';
 import { openLeaf, openProxied } from '../../../support/features/files.ts';
 import { fakeLocalStorage } from '../../../support/browser/local-storage.ts';
 import { afterEachTidy, later, openStore, temporaryDir, until } from '../../../support/stores.ts';
-import { clockFrom } from '../../../../crdts/causality/clock.ts';
 
 Object.assign(globalThis, { localStorage: fakeLocalStorage(), WebSocket });
 afterEachTidy();
@@ -38,6 +29,13 @@ async function type(store: Store, word: string, at = BODY): Promise<void> {
   text.insert(text.length, word);
   await provider.saved();
   provider.destroy();
+}
+
+function textOn(store: Store): string {
+  const provider = new HearsayProvider(store, BODY, new Y.Doc());
+  const text = provider.doc.getText('text').toJSON();
+  provider.destroy();
+  return text;
 }
 
 const listedOn = (store: Store) => refusedActions(store, [tasks]).get();
@@ -65,7 +63,7 @@ async function setUp(validate?: OpenOptions['validate']) {
 }
 
 test.each(['Node', 'a follower tab'])(
-  'in %s, the editor gets all of it back, and dismissing removes it',
+  'in %s, the editor gets all of it back, and dismissing hides it',
   async (where) => {
     const { member, proxy, bob, openUser, remove } = await setUp();
     const openTab = async (): Promise<Store> => {
@@ -106,8 +104,8 @@ test('an edit that reaches the member before the delete is listed as unsaved too
   expect(listedOn(ann)).toEqual([]);
 });
 
-test('a device that gets the delete before it uses the collection needs no tombstone', async () => {
-  const { member, proxy, remove } = await setUp();
+test('a device that gets the delete before it uses the collection lists its edit', async () => {
+  const { proxy, remove } = await setUp();
   const dir = temporaryDir();
   const openAnn = () => openStore({ dir, role: 'leaf', join: [proxy.url], token: tokenOf('ann') });
   let ann = await openAnn();
@@ -116,8 +114,6 @@ test('a device that gets the delete before it uses the collection needs no tombs
   await type(ann, ' and cake');
   await ann.close();
   await remove();
-  const id = typed(keyPrefix('tasks/a'), 'map') + ID_SUFFIX;
-  await until(() => hostOf(member).entries(id).length === 0);
   proxy.mend();
   ann = await openAnn();
   await until(() => !ann.has('tasks/a'));
@@ -147,52 +143,71 @@ test.each(['edit', 'delete'])('with rules, the editor gets one item if the %s ar
   });
 });
 
-test.each(['in the app', 'over HTTP'])(
-  'a repeated delete %s leaves a document that is listed as unsaved',
-  async (how) => {
-    const { member, proxy, bob, openUser, remove } = await setUp();
-    const ann = await openUser('ann');
-    proxy.cut();
-    await type(ann, ' and cake');
-    await remove();
-    proxy.mend();
-    await until(() => listedOn(ann).length > 0 && listedAsUnsaved(ann) === 'Tea and cake' && bob.has(BODY));
-    if (how === 'in the app') await collection(bob, tasks).delete('a');
-    else {
-      const catalog = new Catalog([{ description: outlineOf(tasks) }]);
-      const deleted = new Map([['tasks/a', { collection: catalog.collection('tasks')!, id: 'a' }]]);
-      await member.batch(() => eraseCascade(eraserOf(hostOf(member)), deleted, []));
-    }
-    expect([bob.has(BODY), member.has(BODY)]).toEqual([true, true]);
-  },
-);
-
-/** Returns the keys of the listed documents, once the device has looked at all earlier ones. */
-async function listedKeysOn(store: Store): Promise<string[]> {
-  const probe = 'tasks/probe/body';
-  const keys = () => listedOn(store).flatMap(({ documents }) => documents.map(({ key }) => key));
-  await collection(store, tasks).insert({ id: 'probe' });
-  await collection(store, tasks).delete('probe');
-  await type(store, 'Late', probe);
-  await until(() => keys().includes(probe));
-  return keys().filter((key) => key !== probe);
-}
-
-test("dismissing removes a member's chunks, although its node record arrived after them", async () => {
-  const { member, proxy, openUser, remove } = await setUp();
+test('a repeated delete leaves a document that is listed as unsaved', async () => {
+  const { member, proxy, bob, openUser, remove } = await setUp();
   const ann = await openUser('ann');
-  const { engine } = hostOf(ann).context!.observed!;
   proxy.cut();
   await type(ann, ' and cake');
   await remove();
-  await type(member, 'Milk');
-  const records = engine.records.bind(engine);
-  const spy = vi.spyOn(engine, 'records');
-  spy.mockImplementation((start, end, ...rest) => records(start, start === NODES ? start : end, ...rest));
   proxy.mend();
-  await until(() => listedOn(ann).length > 0 && listedAsUnsaved(ann)?.includes('Milk') === true);
-  spy.mockRestore();
+  await until(() => listedAsUnsaved(ann) === 'Tea and cake' && bob.has(BODY));
+  await collection(bob, tasks).delete('a');
+  expect([bob.has(BODY), member.has(BODY)]).toEqual([true, true]);
+});
+
+test('an open editor sees the delete and the restore, and writes no deleted text again', async () => {
+  const { member, bob, openUser, remove } = await setUp();
+  const ann = await openUser('ann');
+  const provider = new HearsayProvider(ann, BODY, new Y.Doc());
+  later(() => provider.destroy());
+  const deleted = new Promise<void>((resolve) => provider.on('deleted', resolve));
+  await remove();
+  await deleted;
+  provider.doc.getText('text').insert(3, ' and cake');
+  await provider.saved();
+  await until(() => listedAsUnsaved(ann) === 'Tea and cake' && member.has(BODY));
+  expect(textOn(member)).toBe('');
+  await dismissOn(ann);
+  await until(() => isEmpty(member) && isEmpty(bob));
+  await collection(bob, tasks).restore('a');
+  await type(bob, '!');
+  await until(() => provider.doc.getText('text').toJSON() === 'Tea and cake!');
+  provider.doc.getText('text').insert(0, 'Hot ');
+  await until(() => textOn(member) === 'Hot Tea and cake!');
+  expect(listedOn(ann)).toEqual([]);
+});
+
+test('a late edit stays listed, and an open editor stops, if a new row has the id', async () => {
+  const { member, proxy, bob, openUser, remove } = await setUp();
+  const ann = await openUser('ann');
+  const provider = new HearsayProvider(ann, BODY, new Y.Doc());
+  later(() => provider.destroy());
+  provider.on('error', () => {});
+  proxy.cut();
+  provider.doc.getText('text').insert(3, ' and cake');
+  await provider.saved();
+  await remove();
+  await collection(bob, tasks).insert({ id: 'a', title: 'New' });
+  proxy.mend();
+  await until(() => collection(ann, tasks).get('a')?.title === 'New' && listedAsUnsaved(ann) === 'Tea and cake');
+  provider.doc.getText('text').insert(0, 'Hot ');
+  await expect(provider.saved()).rejects.toMatchObject({ code: 'WriteRefused' });
   await ann.synced();
+  expect([textOn(member), listedAsUnsaved(ann)]).toEqual(['', 'Hot Tea and cake']);
+});
+
+test('a purge erases the old text of a listed document, and leaves what its editor has typed', async () => {
+  const { member, proxy, bob, openUser, remove } = await setUp();
+  const ann = await openUser('ann');
+  proxy.cut();
+  await type(ann, ' and cake');
+  await remove();
+  proxy.mend();
+  await until(() => listedAsUnsaved(ann) === 'Tea and cake');
+  await collection(bob, tasks).purge('a');
+  await until(() => listedAsUnsaved(ann) === '');
+  await ann.synced();
+  expect([refusedPassages(ann, BODY), textOn(member)]).toEqual([[' and cake'], '']);
   await dismissOn(ann);
   await until(() => isEmpty(member));
 });
@@ -240,39 +255,4 @@ test('a document that is written before its row waits a day for it', async () =>
   vi.spyOn(Date, 'now').mockImplementation(() => realNow() + DAY_MS);
   await until(() => listedOn(ann).length === 2);
   expect([listedAsUnsaved(ann, 'tasks/new/body'), member.has('tasks/new/body')]).toEqual(['Draft', true]);
-});
-
-test.each(['projects/p/body', 'notes/n/body'])('a purge that waits leaves a late edit of %s', async (at) => {
-  const options = { documents: ['body'] };
-  const projects = defineCollection('projects', {}, { ...options, trash: { retentionMs: DAY_MS } });
-  const notes = defineCollection('notes', { project: ref(projects, { onDelete: 'cascade' }) }, options);
-  const { member, proxy } = await openProxied({ key });
-  const bob = await openLeaf(`ws://127.0.0.1:${member.port}`, { token: tokenOf('bob') });
-  await collection(bob, projects).insert({ id: 'p' });
-  await collection(bob, notes).insert({ id: 'n', project: 'p' });
-  for (const each of ['projects/p/body', 'notes/n/body']) await type(bob, 'Tea', each);
-  await bob.synced();
-  const dir = temporaryDir();
-  const openAnn = () => openStore({ dir, role: 'leaf', join: [proxy.url], token: tokenOf('ann') });
-  let ann = await openAnn();
-  await ann.synced();
-  proxy.cut();
-  await type(ann, ' and cake', at);
-  await collection(bob, projects).delete('p');
-  await collection(bob, projects).purge('p');
-  await until(() => member.map('projects/p').has('~purged'));
-  proxy.mend();
-  // A restore of the document is written while the first call waits.
-  for (const _ of [1, 2]) await ann.synced();
-  await ann.close();
-  // The member gets to know the schema only now.
-  collection(member, projects);
-  await until(() => !member.has('projects/p') && !member.has('notes/n'));
-  expect([...member.keys()]).toEqual([at]);
-  ann = await openAnn();
-  collection(ann, projects);
-  await until(() => listedOn(ann).length > 0);
-  expect([listedAsUnsaved(ann, at), listedOn(bob)]).toEqual(['Tea and cake', []]);
-  await dismissOn(ann);
-  await until(() => isEmpty(member));
 });

@@ -9,6 +9,7 @@ import { collection, defineCollection, defineRules, defineSchema } from '../../.
 import { OrphanFiles } from '../../../../src/app/collections/orphans/orphan-files.ts';
 import { filesOf } from '../../../../src/app/files/index.ts';
 import { undoHistory } from '../../../../src/app/live/index.ts';
+import { removalsUnder } from '../../../../crdts/handles/host.ts';
 import { hostOf } from '../../../../crdts/handles/host-owner.ts';
 import { open as openPage } from '../../../../src/browser/open.ts';
 import { generateKey, issueToken, type OpenOptions, type Store } from '../../../../src/index.ts';
@@ -96,20 +97,28 @@ describe.each([
   ['no rules', undefined],
   ['rules', RULES],
 ])('with %s', (_, validate) => {
-  test.each(PLACES)('a file of a deleted row is listed as unsaved in %s, and removed when dismissed', async (place) => {
-    const { hub, ann, bob, deleteDuring } = await setUp({ validate, place });
-    const file = await deleteDuring(() => attach(ann));
-    await lists(ann, [FILE]);
-    const owner = { collection: 'tasks', prefix: '', id: 'a', name: 'files' };
-    expect(listedOn(ann)).toEqual([{ key: FILE, kind: 'put', name: 'receipt.txt', file, owner }]);
-    expect([await read(ann, file), await read(bob)]).toEqual(['Paid', 'Paid']);
-    expect([await filesOf(ann).withheld(), listedOn(bob)]).toEqual([[], []]);
-    const history = undoHistory(ann);
-    await dismissOn(ann);
-    await until(() => [...hub.keys()].length + fileRecordsIn(hub).length === 0);
-    await ann.synced();
-    expect([refusedOn(ann).get(), history.canUndo.get()]).toEqual([[], false]);
-  });
+  test.each(PLACES)(
+    'a file of a deleted row is listed as unsaved in %s, and joins the delete when dismissed',
+    async (place) => {
+      const { hub, ann, bob, deleteDuring } = await setUp({ validate, place });
+      const file = await deleteDuring(() => attach(ann));
+      await lists(ann, [FILE]);
+      const owner = { collection: 'tasks', prefix: '', id: 'a', name: 'files' };
+      expect(listedOn(ann)).toEqual([{ key: FILE, kind: 'put', name: 'receipt.txt', file, owner }]);
+      expect([await read(ann, file), await read(bob)]).toEqual(['Paid', 'Paid']);
+      expect([await filesOf(ann).withheld(), listedOn(bob)]).toEqual([[], []]);
+      const history = undoHistory(ann);
+      await dismissOn(ann);
+      await until(() => [...hub.keys(), ...bob.keys()].length === 0);
+      await ann.synced();
+      expect([refusedOn(ann).get(), history.canUndo.get()]).toEqual([[], false]);
+      await (await collection(bob, tasks).restore('a')).replicated({ copies: 1 });
+      expect(await read(bob)).toBe('Paid');
+      await collection(bob, tasks).delete('a');
+      await collection(bob, tasks).purge('a');
+      await until(() => fileRecordsIn(hub).length === 0);
+    },
+  );
 
   test.each(PLACES)('it is found after a restart in %s, and follows an undo and a redo', async (place) => {
     const { ann, bob, openAnn, deleteDuring } = await setUp({ validate, place });
@@ -158,6 +167,35 @@ describe.each([
   );
 });
 
+test('an open list follows the delete and the restore of its row, and no member serves the file meanwhile', async () => {
+  const { hub, ann, bob } = await setUp();
+  await attach(ann);
+  const [list, info] = [filesOf(ann).live('tasks/'), (await filesOf(ann).info(FILE))!];
+  later(list.subscribe(() => {}));
+  await until(() => bob.has(FILE));
+  await collection(bob, tasks).delete('a');
+  await until(() => list.get().length === 0);
+  expect([await read(ann, info.file), await filesOf(hub).list(), listedOn(ann)]).toEqual([undefined, [], []]);
+  await collection(bob, tasks).restore('a');
+  await until(() => list.get().length === 1);
+  expect(await read(ann)).toBe('Paid');
+});
+
+test('a download that the delete of its row overtakes fails', async () => {
+  const { hub, ann } = await setUp();
+  await attach(ann);
+  const stream = (await filesOf(hub).stream(FILE, { timeoutMs: 0 }))!;
+  await collection(hub, tasks).delete('a');
+  await expect(new Response(stream).text()).rejects.toMatchObject({ code: 'FileUnavailable' });
+});
+
+test('a member lists its own file', async () => {
+  const { hub, deleteDuring } = await setUp();
+  collection(hub, tasks);
+  await deleteDuring(() => attach(hub as Store));
+  await lists(hub as Store, [FILE]);
+});
+
 test('a dismissal takes effect when the collection is next used', async () => {
   const { hub, ann, openAnn, deleteDuring } = await setUp();
   await deleteDuring(() => attach(ann));
@@ -203,7 +241,7 @@ describe('a file whose device has seen neither the row nor its tombstone', () =>
     await deleteDuring(async () => {
       await collection(bob, tasks).insert({ id: 'late' });
       // Unlike the collection's delete, this misses the file whether or not it has arrived.
-      await bob.delete('tasks/late');
+      await hostOf(bob).write(removalsUnder(hostOf(bob), keyPrefix('tasks/late')));
     });
     const again = await openAnn();
     await again.synced();

@@ -2,7 +2,7 @@
 import 'fake-indexeddb/auto';
 import { describe, expect, test } from 'vitest';
 import { WebSocket } from 'ws';
-import { refusedActions } from '../../../../src/app/accounts/index.ts';
+import { refusedActions, saveAgain } from '../../../../src/app/accounts/index.ts';
 import {
   collection,
   counter,
@@ -25,6 +25,7 @@ import {
   type Store,
   type Write,
 } from '../../../../src/index.ts';
+import { eventually } from '../../../support/eventually.ts';
 import { openLeaf, openProxied } from '../../../support/features/files.ts';
 import { fakeLocalStorage } from '../../../support/browser/local-storage.ts';
 import { spacesOption } from '../../../support/features/spaces.ts';
@@ -77,7 +78,6 @@ function nextMs(): Promise<void> {
   const nowMs = Date.now();
   return until(() => Date.now() > nowMs);
 }
-const plainComments = defineCollection('comments', { task: '', text: '' });
 let pageCount = 0;
 
 async function openFollower(options: OpenOptions): Promise<Store> {
@@ -142,23 +142,63 @@ describe.each([
     );
   });
 
-  test('a comment that was saved is not listed when an older version deletes its task, also after a restart', async () => {
-    const { ann, bob, openAnn } = await setUp(validate, 'bob');
+  test('a dismissed comment returns with its task, and does not show under the next task with that id', async () => {
+    const { hub, ann, bob, proxy } = await setUp(validate, 'ann');
+    proxy.cut();
     await collection(ann, comments).insert({ ...COMMENT, id: 'c' });
-    const isSaved = (): boolean =>
-      hostOf(ann)
-        .shared.refusals.between('~', '~~')
-        .some(({ id }) => id.includes('saved-'));
-    await until(() => isSaved() && shownOn(bob) === 1);
-    await ann.close();
-    await resultOf(collection(bob, defineCollection('tasks', { author: '' })).delete('a'));
-    const again = await openAnn();
-    await until(() => shownOn(again) === 0);
-    // Once this one is listed, the leaf has examined the first.
-    await collection(again, plainComments).insert({ task: 'a', text: 'late' });
-    await until(() => listedOn(again).length > 0);
-    await again.synced();
-    expect([listedOn(again), again.has('comments/c')]).toMatchObject([[{ text: 'late' }], true]);
+    await resultOf(collection(bob, tasks).delete('a'));
+    proxy.mend();
+    await until(() => listedOn(ann).length === 1);
+    await refusedOn(ann).dismiss(refusedOn(ann).get()[0]!.id);
+    await until(() => !hub.has('comments/c') && !bob.has('comments/c'));
+    expect(await resultOf(collection(bob, tasks).restore('a'))).toBe('accepted');
+    await until(() => shownOn(ann) === 1);
+    expect([collection(hub, comments).get('c'), listedOn(ann)]).toEqual([{ ...COMMENT, id: 'c' }, []]);
+
+    proxy.cut();
+    await collection(ann, comments).insert({ ...COMMENT, id: 'd' });
+    await resultOf(collection(bob, tasks).delete('a'));
+    proxy.mend();
+    await until(() => listedOn(ann).length === 1);
+    await refusedOn(ann).dismiss(refusedOn(ann).get()[0]!.id);
+    await until(() => !hub.has('comments/d'));
+    expect(await resultOf(collection(bob, tasks).insert({ id: 'a', author: 'bob' }))).toBe('accepted');
+    expect(shownOn(hub)).toBe(0);
+  });
+
+  test('a dismissed comment whose task is erased is deleted by itself, and can be restored', async () => {
+    const { hub, ann, bob, proxy } = await setUp(validate, 'bob');
+    proxy.cut();
+    await collection(bob, tasks).delete('a');
+    await collection(bob, tasks).purge('a', { force: true });
+    await resultOf(collection(ann, comments).insert({ ...COMMENT, id: 'c' }));
+    proxy.mend();
+    await until(() => listedOn(ann).length === 1);
+    await refusedOn(ann).dismiss(refusedOn(ann).get()[0]!.id);
+    await until(() => !hub.has('comments/c'));
+    await collection(hub, tasks).insert({ id: 'a' });
+    expect([shownOn(hub), listedOn(ann)]).toEqual([0, []]);
+    await collection(hub, comments).restore('c');
+    expect(shownOn(hub)).toBe(1);
+  });
+
+  test('a member lists its own comment, and an edit of a hidden comment is listed for its author', async () => {
+    const { hub, ann, bob, proxy } = await setUp(validate, 'bob');
+    proxy.cut();
+    await collection(bob, tasks).delete('a');
+    await collection(hub, comments).insert({ ...COMMENT, id: 'c' });
+    await until(() => shownOn(ann) === 1);
+    await resultOf(collection(ann, comments).update('c', { text: 'edited', likes: { add: 1 } }));
+    proxy.mend();
+    await until(() => listedOn(hub).length + listedOn(ann).length === 2);
+    expect([hub, ann].map((store) => refusedOn(store).get()[0]!.rows)).toMatchObject([
+      [{ id: 'c', kind: 'insert' }],
+      [{ id: 'c', kind: 'update', values: { text: 'edited', likes: { add: 1 } } }],
+    ]);
+    await resultOf(collection(ann, tasks).insert({ id: 'b', author: 'ann' }));
+    await resultOf(saveAgain(ann, [tasks, comments], refusedOn(ann).get()[0]!.rows[0]!, { task: 'b' }));
+    await until(() => listedOn(hub).length + listedOn(ann).length === 0);
+    expect(collection(hub, comments).get('c')).toMatchObject({ text: 'edited', likes: 3 });
   });
 });
 
@@ -180,46 +220,37 @@ test('an orphan is found after a restart, and leaves the list when its task retu
   await until(() => listedOn(again).length === 0 && [hub, again, bob].every((store) => shownOn(store) === 1));
 });
 
-test('the comment on an orphan is listed as unsaved once that is dismissed, although the leaf was in sync meanwhile', async () => {
-  const { ann, bob, proxy } = await setUp(undefined, 'ann');
+test('the comment on an orphan is listed too, and both return with a restore after their dismissal', async () => {
+  const { hub, ann, bob, proxy } = await setUp(RULES, 'ann');
   proxy.cut();
-  await collection(ann, tasks).insert({ id: 'b', above: 'a' });
+  await collection(ann, tasks).insert({ id: 'b', above: 'a', author: 'ann' });
   await collection(ann, comments).insert({ ...COMMENT, task: 'b' });
-  await collection(ann, tasks).insert({ id: 'other' });
-  await collection(ann, comments).insert({ ...COMMENT, task: 'other' });
   await resultOf(collection(bob, tasks).delete('a'));
   proxy.mend();
-  const hasSavedComments = (): boolean =>
-    hostOf(ann)
-      .shared.refusals.between('~', '~~')
-      .some(({ key }) => key === 'comments/');
-  await until(() => listedOn(ann).length === 1 && hasSavedComments());
-  await refusedOn(ann).dismiss(refusedOn(ann).get()[0]!.id);
-  await until(() => listedOn(ann)[0]?.['task'] === 'b');
+  await until(() => listedOn(ann).length === 2);
+  for (const { id } of refusedOn(ann).get().toReversed()) await refusedOn(ann).dismiss(id);
+  await until(() => [...hub.keys(), ...bob.keys()].length === 0);
+  expect(await resultOf(collection(bob, tasks).restore('a'))).toBe('accepted');
+  await until(() => shownOn(ann) === 1);
+  expect(listedOn(ann)).toEqual([]);
 });
 
-test('a saved comment is listed as unsaved after its task, if an offline delete above that came first', async () => {
-  const { ann, bob, proxy, openAnn } = await setUp(undefined, 'bob');
-  const hasNote = (kind: string): boolean =>
-    hostOf(ann)
-      .shared.refusals.between('~', '~~')
-      .some(({ id, key }) => key === 'comments/' && id.includes(kind));
-  proxy.cut();
+test('the children of a large delete do not stay listed, and neither do those of its restore', async () => {
+  const { ann, bob } = await setUp(RULES, 'bob');
+  for (const _ of [1, 2, 3])
+    await ann.batch(() =>
+      Array.from({ length: 800 }, () => collection(ann, comments).insert({ task: 'a', author: 'ann' })),
+    );
+  await until(() => shownOn(bob) === 2_400);
   await collection(bob, tasks).delete('a');
-  await nextMs();
-  await collection(ann, tasks).insert({ id: 'b', above: 'a' });
-  await collection(ann, comments).insert({ ...COMMENT, task: 'b' });
-  await until(() => hasNote('saved-'));
-  proxy.mend();
-  await until(() => listedOn(ann).length === 1 && hasNote('late-'));
-  await ann.close();
-  const again = await openAnn();
-  for (const definition of [tasks, comments]) collection(again, definition as typeof tasks);
-  await until(() => listedOn(again).length === 1);
-  await refusedOn(again).dismiss(refusedOn(again).get()[0]!.id);
-  await until(() => listedOn(again)[0]?.['task'] === 'b');
-  expect(listedOn(again)).toEqual([{ ...COMMENT, task: 'b' }]);
-});
+  await eventually(() =>
+    expect([[...ann.keys()].length, listedOn(ann).length, refusedOn(bob).get()[0]?.reason]).toEqual([0, 0, undefined]),
+  );
+  await collection(bob, tasks).restore('a');
+  await eventually(() =>
+    expect([shownOn(ann), listedOn(ann).length, refusedOn(bob).get()[0]?.reason]).toEqual([2_400, 0, undefined]),
+  );
+}, 60_000);
 
 test('rules validate a removal from a row with references, also if it is no register', async () => {
   const { hub, ann } = await setUp(RULES, 'bob');
@@ -375,13 +406,10 @@ test('after a partition, both members keep both rows and name the same winner', 
   await until(() => collection(other, tasks).duplicates.get().length === 0);
 });
 
-test('an orphan is listed anew after an edit, and its dismissal removes its documents', async () => {
+test('an orphan is listed anew after an edit, and its dismissal hides it', async () => {
   const { hub, ann, bob, proxy } = await setUp(undefined, 'ann');
   proxy.cut();
-  await ann.batch(() => [
-    collection(ann, comments).insert({ ...COMMENT, id: 'c' }),
-    ann.register('comments/c/body').set(''),
-  ]);
+  await collection(ann, comments).insert({ ...COMMENT, id: 'c' });
   await resultOf(bob.delete('tasks/a'));
   proxy.mend();
   await until(() => listedOn(ann).length === 1);
@@ -435,8 +463,8 @@ test('the undo of a delete refills a reference although its row was edited meanw
   }
 });
 
-test('a delete that meets the move of a child says so', async () => {
-  const { ann, bob, proxy } = await setUp(RULES, 'bob');
+test('a delete that meets the move of a child is accepted, and leaves the child', async () => {
+  const { hub, ann, bob, proxy } = await setUp(RULES, 'bob');
   await ann.batch(() => [
     collection(ann, tasks).insert({ id: 'b', author: 'ann' }),
     collection(ann, comments).insert({ ...COMMENT, id: 'c' }),
@@ -446,7 +474,7 @@ test('a delete that meets the move of a child says so', async () => {
   const result = resultOf(collection(bob, tasks).delete('a'));
   expect(await resultOf(collection(ann, comments).update('c', { task: 'b' }))).toBe('accepted');
   proxy.mend();
-  expect(await result).toContain('moved');
+  expect([await result, collection(hub, comments).get('c')?.task]).toEqual(['accepted', 'b']);
 });
 
 test('rows that clear each other do not vouch for their return', async () => {
@@ -478,10 +506,12 @@ test('the delete of a deep tree, and its undo, stay within the reads that rules 
 });
 
 test('an orphan keeps its unique value, on the device and on the member', async () => {
-  const { ann, bob } = await setUp(RULES, 'bob');
+  const { ann, bob, proxy } = await setUp(RULES, 'ann');
+  proxy.cut();
   await collection(ann, tasks).insert({ id: 'b', author: 'ann', slug: 'tea', above: 'a' });
-  await until(() => collection(bob, tasks).get('b') !== undefined);
-  expect(await resultOf(bob.delete('tasks/a'))).toBe('accepted');
+  expect(await resultOf(collection(bob, tasks).delete('a'))).toBe('accepted');
+  proxy.mend();
+  await until(() => bob.has('tasks/b'));
   expect(() => collection(bob, tasks).insert({ author: 'bob', slug: 'tea' })).toThrow('another row');
   const plain = collection(bob, defineCollection('tasks', { author: '', slug: '' }));
   expect(await resultOf(plain.insert({ author: 'bob', slug: 'tea' }))).toContain('another row');
@@ -497,8 +527,12 @@ test('a row that was moved under a deleted parent survives its dismissal, with i
   await nextMs();
   expect(await resultOf(collection(ann, tasks).update('old', { above: 'a' }))).toBe('accepted');
   proxy.mend();
-  await until(() => listedOn(ann).length > 0);
-  expect(refusedOn(ann).get()).toMatchObject([{ rows: [{ id: 'old', kind: 'update', values: { above: 'a' } }] }]);
+  await until(() => listedOn(ann).length === 2);
+  expect(
+    refusedOn(ann)
+      .get()
+      .flatMap(({ rows }) => rows),
+  ).toMatchObject([{ kind: 'insert' }, { id: 'old', kind: 'update', values: { above: 'a' } }]);
   for (const { id } of refusedOn(ann).get()) await refusedOn(ann).dismiss(id);
   // The removal of this one shows that the leaf has dealt with the dismissals.
   await collection(ann, defineCollection('comments', { task: '' })).insert({ id: 'last', task: 'a' });

@@ -1,7 +1,6 @@
-/** The undo of an insert erases the row, also in a collection with a trash. What others have saved under it meanwhile is listed as unsaved. */
+/** The undo of an insert deletes the row. What others have saved under it meanwhile is listed as unsaved. */
 import { describe, expect, test } from 'vitest';
 import * as Y from 'yjs';
-import { hostOf } from '../../../../crdts/handles/host-owner.ts';
 import { explainRow, refusedActions, saveAgain } from '../../../../src/app/accounts/index.ts';
 import { collection, defineCollection, ref, rowRules } from '../../../../src/app/collections/index.ts';
 import { HearsayProvider } from '../../../../src/app/documents/yjs.ts';
@@ -10,7 +9,6 @@ import { generateKey, issueToken, type Store } from '../../../../src/index.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { openProxied } from '../../../support/features/files.ts';
 import { afterEachTidy, openStore, temporaryDir, until } from '../../../support/stores.ts';
-import { clockFrom } from '../../../../crdts/causality/clock.ts';
 
 afterEachTidy();
 
@@ -61,16 +59,6 @@ async function setUp(hasTrash: boolean, hasRules: boolean) {
   return { all, server, bob, openBob, history, undo };
 }
 
-/** Waits until the device has stored that all its writes to the collection are saved. */
-function untilSaved(store: Store, kind: 'saved' | 'chunks', name: string): Promise<void> {
-  const { shared } = hostOf(store);
-  const own = clockFrom(shared.replica!.ownEvents());
-  return until(() => {
-    const saved = shared.localState(kind).get(`${name}/`);
-    return saved !== undefined && clockFrom(saved.events).contains(own);
-  });
-}
-
 describe.each([false, true])('with rules: %s', (hasRules) => {
   test.each([
     { hasTrash: false, isClosed: false },
@@ -80,7 +68,7 @@ describe.each([false, true])('with rules: %s', (hasRules) => {
   ])('a saved move is listed, and its row can return (trash: $hasTrash, closed: $isClosed)', async (story) => {
     const { all, server, bob: before, openBob, undo } = await setUp(story.hasTrash, hasRules);
     await before.tasks.update('t', { project: 'new' });
-    await untilSaved(before.store, 'saved', 'tasks');
+    await before.store.synced();
     if (story.isClosed) await before.store.close();
     await undo();
     const bob = story.isClosed ? await openBob() : before;
@@ -105,7 +93,7 @@ describe.each([false, true])('with rules: %s', (hasRules) => {
   test('with a trash, a saved new row is listed, and dismissing it removes nothing', async () => {
     const { server, bob, history, undo } = await setUp(true, hasRules);
     await bob.tasks.insert({ id: 'u', project: 'new', title: 'Pond' });
-    await untilSaved(bob.store, 'saved', 'tasks');
+    await bob.store.synced();
     await undo();
     await eventually(() =>
       expect(bob.refused.get()).toMatchObject([{ rows: [{ kind: 'insert', id: 'u', values: { title: 'Pond' } }] }]),
@@ -122,7 +110,7 @@ describe.each([false, true])('with rules: %s', (hasRules) => {
     provider.doc.getText('text').insert(0, 'Dig');
     await provider.saved();
     provider.destroy();
-    await untilSaved(bob.store, 'chunks', 'projects');
+    await bob.store.synced();
     await undo();
     await eventually(() => expect(bob.refused.get()).toMatchObject([{ documents: [{ key: 'projects/new/body' }] }]));
     await bob.refused.dismiss(bob.refused.get()[0]!.id);
@@ -137,7 +125,7 @@ describe.each([false, true])('with rules: %s', (hasRules) => {
 test('a saved row leaves the list if a script deletes it after its parent', async () => {
   const { server, bob } = await setUp(true, false);
   await bob.tasks.insert({ id: 'u', project: 'new' });
-  await untilSaved(bob.store, 'saved', 'tasks');
+  await bob.store.synced();
   await server.store.delete('projects/new');
   await until(() => bob.refused.get().length === 1);
   await server.store.delete('tasks/u');

@@ -90,11 +90,11 @@ describe('references', () => {
     expect((await t.update('t0', { ...t.get('t0') })).dots).toEqual([]);
   });
 
-  test('a cascade that does not fit one batch deletes nothing', async () => {
+  test('a cascade that does not fit one batch takes several', async () => {
     const { store, t, c } = await setUp(1);
     for (let i = 0; i < 3_400; i++) void c.insert({ task: 't0' });
-    expect(codeThrown(() => t.delete('t0'))).toBe('BatchTooLarge');
-    expect([t.get('t0')?.id, [...store.keys('comments/')].length]).toEqual(['t0', 3_402]);
+    await t.delete('t0');
+    expect([t.get('t0'), [...store.keys('comments/')]]).toEqual([undefined, []]);
   });
 
   test('under a prefix, references lead to rows under that prefix', async () => {
