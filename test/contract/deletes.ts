@@ -120,6 +120,7 @@ export const DELETES: readonly Feature[] = [
         for await (const item of items) {
           since = item.clock;
           if (item.type === 'listing-begins') present.clear();
+          if (item.type === 'listing-ends' && isDone()) break;
           if (!('key' in item)) continue;
           expect(item.fields).not.toContain('~d');
           if (!item.fields[0]!.startsWith('~'))

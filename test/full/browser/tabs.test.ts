@@ -9,6 +9,7 @@ import fc from 'fast-check';
 import { afterEach, expect, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import * as Y from 'yjs';
+import { collection, counter, defineCollection } from '../../../src/app/collections/index.ts';
 import { HearsayProvider } from '../../../src/app/documents/yjs.ts';
 import type { Actor } from '../../../crdts/causality/dot.ts';
 import type { Edit } from '../../../crdts/engine/engine.ts';
@@ -607,6 +608,40 @@ test('a write is applied once even if the leader changes while it is in flight',
   await Promise.all(writes);
   for (const tab of [a, b]) await eventually(() => expect(tab.counter('n').get()).toBe(2_131));
 });
+
+test.each(['leader', 'follower'])(
+  "a %s's deletes hide its own inserts if the leader changes meanwhile",
+  async (role) => {
+    const name = newName();
+    const [leader, follower] = [await newTab(name), await newTab(name)];
+    const todos = defineCollection('todos', { title: '', votes: counter() });
+    const rows = collection(role === 'leader' ? leader : follower, todos);
+    await rows.insert({ id: 'old' });
+    const taken = openIndexedDb({ name });
+    const writes = [
+      rows.insert({ id: 'a', title: 'first', votes: 5 }),
+      rows.delete('a'),
+      rows.insert({ id: 'a', title: 'second', votes: 2 }),
+      rows.insert({ id: 'b', title: 'gone' }),
+      rows.delete('old'),
+      rows.delete('a'),
+      rows.restore('a'),
+    ];
+    await (await taken).close();
+    await Promise.all([...writes, rows.delete('b')]);
+    for (const tab of [leader, follower])
+      await eventually(() => {
+        const all = collection(tab, todos);
+        expect(all.query().get()).toEqual([{ id: 'a', title: 'second', votes: 2 }]);
+        expect(
+          all.trashed
+            .get()
+            .map(({ row }) => row.id)
+            .toSorted(),
+        ).toEqual(['b', 'old']);
+      });
+  },
+);
 
 test('a tab that is about to be frozen hands over leadership, even during its writes', async () => {
   const locks = new FakeLocks();

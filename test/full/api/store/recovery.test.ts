@@ -158,12 +158,12 @@ test.skipIf(!hasRelease('0.4.0'))(
 );
 
 test('a row in the trash and an expired key wait for the devices, which have restored and extended them', async () => {
-  const notes = defineCollection('notes', { text: '' }, { trash: { retentionMs: 1_000 } });
+  const notesWith = (retentionMs: number) => defineCollection('notes', { text: '' }, { trash: { retentionMs } });
+  const notes = notesWith(300_000);
   const pace = { ...PATIENT.pace, sweepMs: 20, expiryGraceMs: 0 };
   const { member, leaf, backUp, restore } = await cluster({ validate: undefined, pace });
   const options = leaf('ann', temporaryDir());
   const ann = await openStore(options);
-  // The old member does not know the collection, so it purges nothing.
   await collection(ann, notes).insert({ id: 'kept', text: 'Kept' });
   await collection(ann, notes).delete('kept');
   await ann.synced();
@@ -183,7 +183,7 @@ test('a row in the trash and an expired key wait for the devices, which have res
   const clock = vi.spyOn(Date, 'now').mockImplementation(() => now() + 600_000);
   later(() => clock.mockRestore());
   const restored = await restore();
-  const rows = collection(restored, notes);
+  const rows = collection(restored, notesWith(1_000));
   expect(restored.counter('session').get()).toBe(0);
   // These two are due last. So once they are gone, the member has passed over the earlier ones.
   await rows.insert({ id: 'new' });
