@@ -136,7 +136,7 @@ export class MemberRole implements RoleHooks {
       mayBeOutdated: (writtenMs) => this.recovery.mayBeOutdated(writtenMs, now().wallMs),
     });
     this.#deletedBytes = new DeletedBytes(core.engine, this.purger);
-    const features = ruleFeaturesOf(parts, this.#happenedTakes, this.#deletedBytes);
+    const features = ruleFeaturesOf(parts, this.#happenedTakes, this.#deletedBytes, this.purger);
     const ledgerOf: RulesParts['ledgerOf'] = (map) => shares.ledgerOf(map);
     this.rules = new Rules({ core, now, links, writing, corrupt, hash, features, ledgerOf, shownAt, cluster }, rules);
     this.#missingRules = cluster && new MissingRules(cluster, core.links, parts.hangUp);

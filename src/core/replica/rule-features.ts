@@ -7,12 +7,15 @@ import type { Features } from './rules/validation/features.ts';
 import type { HappenedTakes } from './stock/happened-takes.ts';
 import { checkLedgers, writesIn } from './stock/stock-validation.ts';
 import { BatchMarks, checkMarks, mayConcernMarks, withTrash } from './trash/batch-marks.ts';
+import { withCopiesCovered } from './trash/covered-copies.ts';
+import type { Purger } from './trash/purger.ts';
 import type { DeletedBytes } from './trash/trash-quota.ts';
 
 export function ruleFeaturesOf(
   { core, shares, shownAt }: RoleParts,
   happenedTakes: HappenedTakes,
   deleted: DeletedBytes,
+  purger: Purger,
 ): Features {
   const { engine } = core;
   return {
@@ -35,9 +38,11 @@ export function ruleFeaturesOf(
     // Deletes
     deletesIn: (records, earlier, changes) =>
       mayConcernMarks(engine, earlier) || mayConcernMarks(engine, changes)
-        ? new BatchMarks(records(), earlier, changes)
+        ? new BatchMarks(records(), withCopiesCovered(engine, earlier), withCopiesCovered(engine, changes))
         : undefined,
     withTrash,
+    // The next batch must not be validated on a value or a child that only awaits the repair of its marks.
+    carriedOut: () => purger.visitChanged(),
     deletedBytes: (prefixes) => deleted.under(prefixes),
     makeRoom: (prefixes, quota) => deleted.makeRoom(prefixes, quota),
   };

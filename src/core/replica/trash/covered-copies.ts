@@ -9,14 +9,31 @@
  */
 import { Clock } from '../../../../crdts/causality/clock.ts';
 import type { Dot } from '../../../../crdts/causality/dot.ts';
-import type { Cover } from '../../../../crdts/deletes/cover.ts';
+import { type Cover, coverOf } from '../../../../crdts/deletes/cover.ts';
 import { isMarkPath } from '../../../../crdts/deletes/mark-path.ts';
-import { endOfPrefix } from '../../../../crdts/encoding/path.ts';
+import { endOfPrefix, keyPrefixOf } from '../../../../crdts/encoding/path.ts';
 import type { Engine } from '../../../../crdts/engine/engine.ts';
 import { ofKind } from '../../../../crdts/records/record.ts';
 import type { Edit } from '../../../../crdts/records/records.ts';
 import { editsOfAddition } from '../../schema/deleting.ts';
 import { compensatingValueAt, hasCompensatingValues } from '../rules/compensation/compensation-notes.ts';
+import type { Change } from '../rules/validation/rule.ts';
+
+/** Returns the changes as if their marks had those additions already. Rules would otherwise see a deleted row that is still there. */
+export function withCopiesCovered(engine: Engine, changes: readonly Change[]): readonly Change[] {
+  if (!hasCompensatingValues(engine)) return changes;
+  const covered = changes.map((change) => {
+    const { path, added, after } = change;
+    const [mark] = isMarkPath(path) ? ofKind(added, 'live') : [];
+    if (mark === undefined) return change;
+    const cover = coverOf((each) => (each === path ? after : engine.read(each).entries), keyPrefixOf(path));
+    const edits = cover === undefined ? [] : additionsForCopies(engine, cover);
+    if (edits.length === 0) return change;
+    return { ...change, after: [...after, ...edits.map((edit) => ({ ...mark, body: edit.decide([], mark)!.body }))] };
+  });
+  // Only the array of the whole batch lets a rule discard changes (rule-runner.ts).
+  return covered.every((change, at) => change === changes[at]) ? changes : covered;
+}
 
 export function additionsForCopies(engine: Engine, { key, deletions, voided }: Cover): Edit[] {
   if (!hasCompensatingValues(engine)) return [];

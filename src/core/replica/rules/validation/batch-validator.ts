@@ -293,6 +293,7 @@ export class BatchValidator {
       this.#link,
       batch.map(({ record }) => record),
     );
+    features.carriedOut();
   }
 
   #revert(changes: readonly Change[], refusal: Refusal): void {

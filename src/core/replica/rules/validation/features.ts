@@ -55,6 +55,8 @@ export interface Features {
 
   /** Called before a leaf's allowed batch is joined. It may write. */
   accepting(changes: readonly Change[]): void;
+  /** Called after a leaf's batch is joined or reverted, before the next one is validated. It may write. */
+  carriedOut(): void;
   /** Whether the notice of a refusal lists this record for the leaf's user. */
   isListedInNotice(path: Path): boolean;
   /** The reason for refusing a batch whose revivals (see `BatchView`) the member does not remove. */
