@@ -128,6 +128,8 @@ export class Replica implements ReplicaCore {
       requests: parts.requests,
       stocks: parts.stocks,
       duplicates: this.duplicates,
+      purger: this.purger,
+      horizon: parts.roleHooks.horizon,
       tombstones: parts.tombstones,
       hangUp: parts.hangUp,
       touched: parts.touched,

@@ -36,6 +36,8 @@ export interface SpaceParts {
   readonly requests: Requests;
   readonly stocks: { readonly isWaiting: boolean };
   readonly duplicates: { readonly isWaiting: boolean } | undefined;
+  readonly purger: { readonly dueMs: number | undefined; readonly needsSweep: boolean } | undefined;
+  readonly horizon: { report(link: Link): void } | undefined;
   readonly tombstones: Tombstones;
   readonly hangUp: (link: Link, code: string, reason: string) => void;
   /** Marks the open batch as dirty. */

@@ -109,7 +109,7 @@ export interface CopySummary {
   readonly state: Uint8Array | null;
   /** The actor of this run, if the copy has written. */
   readonly actor: Actor | null;
-  /** The wall-clock time of the next expiry or sweep of files, or 0 if there are tombstones or unfinished removals. Otherwise null. */
+  /** The wall-clock time of the next expiry, purge or sweep of files, or 0 if there are tombstones or unfinished removals. Otherwise null. */
   readonly dueMs: number | null;
 }
 

@@ -3,15 +3,19 @@
  *
  * - A link between members is a channel. The connection below it has heartbeats, so the channel has none. It carries one
  *   `check`, the message of the consistency guard, each time that it has become equal and idle.
- * - A sweep runs once after each change, and then only while there are tombstones, expired records, leaves or requests.
+ * - A sweep runs once after each change, and then only while there are tombstones, expired records, deleted rows that are
+ *   due, leaves or requests.
  *
  * A leaf has ordinary links, and keeps its ordinary timers.
  */
+import { Writer } from '../../../crdts/encoding/bytes.ts';
 import type { Path } from '../../../crdts/encoding/path.ts';
+import type { Key } from '../../../crdts/ordered/store.ts';
 import { expiryOf, type StoredRecord, TOMBSTONE } from '../../../crdts/records/record.ts';
 import type { Peer } from '../replica/links/peer.ts';
 import { causalContextToCome } from '../replica/members/seen.ts';
 import type { SpaceHooks, SpaceParts } from '../replica/space-hooks.ts';
+import { readChecksummed, withChecksum } from '../sync/checksummed.ts';
 import type { Now } from '../sync/core.ts';
 import type { Link } from '../sync/link.ts';
 import { ConfirmedEvents } from './confirmed-events.ts';
@@ -19,6 +23,9 @@ import { FileWork } from './file-work.ts';
 import type { SpaceHolders } from './space-holders.ts';
 
 const NEVER = Number.POSITIVE_INFINITY;
+
+/** The stored key of `#purgeMs`, beside the index of marks. After a load, the purger needs a while to know that time again. */
+const PURGE_DUE: Key = 'h\0\0Dt';
 
 /** If work is left after this many sweep intervals, the copy connects to the other holders. The delay doubles up to the maximum. */
 const DEMAND_SWEEPS = 60;
@@ -42,6 +49,8 @@ export class SpaceUpkeep implements SpaceHooks {
   /** Both are exact after a sweep. In between they may overstate the work, which spares each batch two range reads. */
   #hasTombstones = false;
   #expiresMs = NEVER;
+  /** See `Purger.dueMs`. */
+  #purgeMs = NEVER;
   #isChanged = true;
   #sweptDotCount = 0;
   #demand: { readonly atMs: number; readonly sweepCount: number } | null = null;
@@ -54,6 +63,7 @@ export class SpaceUpkeep implements SpaceHooks {
     if (this.#isLeaf) return;
     this.files = new FileWork(parts.core.engine.store, parts.touched);
     this.#findWork();
+    this.#purgeMs = readChecksummed(parts.core.engine.store.get(PURGE_DUE), (reader) => reader.varint()) ?? NEVER;
     // ⚑ reload-durable: messages wait for this batch, and so for those of the copy's previous replica.
     parts.touched();
   }
@@ -61,7 +71,7 @@ export class SpaceUpkeep implements SpaceHooks {
   /** See `CopySummary.dueMs`. */
   get dueMs(): number | null {
     if (this.#hasTombstones || !this.parts.removals.isIdle) return 0;
-    const dueMs = Math.min(this.#expiresMs, this.files?.dueMs ?? NEVER);
+    const dueMs = Math.min(this.#expiresMs, this.#purgeMs, this.files?.dueMs ?? NEVER);
     return dueMs === NEVER ? null : dueMs;
   }
 
@@ -103,9 +113,24 @@ export class SpaceUpkeep implements SpaceHooks {
     const { holders } = this;
     if (this.#isLeaf) return;
     holders.noteCatchUp();
+    this.#notePurge();
     // A holder answers only after it has caught up with another.
     if (holders.isBehind() && this.#isAsked) holders.demand();
     for (const peer of this.parts.links.awake) if (peer.link.isChannel && peer.link.isReady) this.#advance(peer, now);
+  }
+
+  #notePurge(): void {
+    const { core, purger, touched } = this.parts;
+    const purgeMs = Math.ceil(purger?.dueMs ?? this.#purgeMs);
+    if (purgeMs === this.#purgeMs) return;
+    this.#purgeMs = purgeMs;
+    if (purgeMs === NEVER) core.engine.store.delete(PURGE_DUE);
+    else {
+      const writer = new Writer();
+      writer.varint(Math.min(purgeMs, Number.MAX_SAFE_INTEGER));
+      core.engine.store.put(PURGE_DUE, withChecksum(writer.finish()));
+    }
+    touched();
   }
 
   #advance(peer: Peer, now: Now): void {
@@ -152,18 +177,20 @@ export class SpaceUpkeep implements SpaceHooks {
     if (this.dueMs !== dueMs) touched();
     this.#isChanged = false;
     this.#sweptDotCount = core.engine.clock.dotCount;
-    if (this.#hasTombstones || wallMs >= this.#expiresMs) this.#demandLater(monoMs);
+    if (this.#hasTombstones || wallMs >= Math.min(this.#expiresMs, this.#purgeMs)) this.#demandLater(monoMs);
     else this.#demand = null;
   }
 
   /**
    * Reopens the channels from time to time while work is left. A copy that stays loaded loses its idle channels, but it
-   * needs the other holders' clocks to drop tombstones, and their time to remove expired records.
+   * needs the other holders' clocks to drop tombstones, and their time to remove expired records and deleted rows.
    */
   #demandLater(nowMs: number): void {
     const last = this.#demand;
     if (last !== null && nowMs < last.atMs) return;
     if (last !== null) this.holders.demand();
+    // A channel carries a holder's time only when it opens, and that of a busy space stays open.
+    if (this.#purgeMs !== NEVER) for (const link of this.parts.links.members) this.parts.horizon?.report(link);
     const sweepCount = last === null ? DEMAND_SWEEPS : Math.min(2 * last.sweepCount, DEMAND_SWEEPS_MAX);
     this.#demand = { atMs: nowMs + sweepCount * this.parts.core.pace.sweepMs, sweepCount };
   }
@@ -173,8 +200,13 @@ export class SpaceUpkeep implements SpaceHooks {
     const { core, links } = this.parts;
     // A grown clock may allow causal context to be pruned.
     const isChanged = this.#isChanged || core.engine.clock.dotCount !== this.#sweptDotCount;
-    const isNeeded = isChanged || this.#hasTombstones || links.all.size > links.members.size || this.isWaiting;
-    let next = isNeeded ? sweepMs : Math.max(sweepMs, monoMs + (this.#expiresMs - wallMs));
+    const isNeeded =
+      isChanged ||
+      this.#hasTombstones ||
+      links.all.size > links.members.size ||
+      this.isWaiting ||
+      this.parts.purger?.needsSweep === true;
+    let next = isNeeded ? sweepMs : Math.max(sweepMs, monoMs + (Math.min(this.#expiresMs, this.#purgeMs) - wallMs));
     for (const link of links.members) {
       const dueMs = link.isReady ? this.#checks.get(link)?.dueMs : link.readyByMs(core.pace.silenceMs);
       next = Math.min(next, dueMs ?? NEVER);

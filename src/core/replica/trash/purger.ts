@@ -97,6 +97,7 @@ export class Purger {
   readonly #heard = new Heard();
   #isPassDue = true;
   #lookedMs = 0;
+  #dueMs = Number.POSITIVE_INFINITY;
 
   constructor(parts: PurgerParts) {
     const { engine } = parts.core;
@@ -151,6 +152,17 @@ export class Purger {
   /** Whether `step` has work. */
   get isDue(): boolean {
     return this.#changed.size + this.#lifted.length + this.#tasks.size > 0;
+  }
+
+  /** Whether `sweep` has work, whatever the time. */
+  get needsSweep(): boolean {
+    return (this.#isPassDue && this.#engine.marks.isComplete) || this.#postponed.size > 0;
+  }
+
+  /** No root is due before this wall clock time. It is undefined until all marked keys have been visited. */
+  get dueMs(): number | undefined {
+    if (this.#isPassDue || this.#tasks.has('all')) return undefined;
+    return this.#roots.size === 0 ? Number.POSITIVE_INFINITY : this.#dueMs;
   }
 
   /** Call before each commit, so that a repair mostly reaches other replicas together with its cause. */
@@ -212,7 +224,12 @@ export class Purger {
     if (count === 0 || (count > STEP_WORK && Math.abs(wallMs - this.#lookedMs) < LOOK_MS)) return;
     this.#lookedMs = wallMs;
     const due: Path[] = [];
-    for (const roots of this.#roots.values()) for (const [key, { dueMs }] of roots) if (dueMs <= wallMs) due.push(key);
+    this.#dueMs = Number.POSITIVE_INFINITY;
+    for (const roots of this.#roots.values())
+      for (const [key, { dueMs }] of roots) {
+        this.#dueMs = Math.min(this.#dueMs, dueMs);
+        if (dueMs <= wallMs) due.push(key);
+      }
     if (due.length === 0) return void (this.waitingSinceMs = undefined);
     this.#heard.update(this.#engine.clock, this.#parts.others(), monoMs);
     this.#begin('due', () => this.#visitEach(due));
@@ -317,6 +334,7 @@ export class Purger {
   #setRoot(key: Path, root: Root | undefined): void {
     const collection = key.slice(0, key.lastIndexOf('/') + 1);
     const roots = this.#roots.get(collection) ?? new Map<Path, Root>();
+    this.#dueMs = Math.min(this.#dueMs, root?.dueMs ?? this.#dueMs);
     if (root === undefined) roots.delete(key);
     else roots.set(key, root);
     if (roots.size === 0) this.#roots.delete(collection);
