@@ -110,11 +110,12 @@ export interface AppTestOptions<
    */
   readonly faults?: readonly ('outage' | 'storage' | 'deletedSpace' | 'distance')[] | undefined;
   /**
-   * With `restore`, each story loses all members, and restores them from a backup. That checks law 15 in place of the other
-   * laws. With `mistake`, offline users delete rows into a trash and undo that, which checks law 16 instead. Neither can be combined with
-   * `faults`. Default: `everyday`.
+   * With `members`, the app has no devices: each user works on a member of their own, which may lose its network. Rights and
+   * rules do not apply there. With `restore`, each story loses all members, and restores them from a backup. That checks law 15
+   * in place of the other laws. With `mistake`, offline users delete rows and undo that, which checks law 16 instead. None can
+   * be combined with `faults`. Default: `everyday`.
    */
-  readonly scenario?: 'everyday' | 'restore' | 'mistake' | undefined;
+  readonly scenario?: 'everyday' | 'members' | 'restore' | 'mistake' | undefined;
   /** Writes the initial data on a member, once for each of `spaces`. */
   readonly setup?: ((member: AppMember<D>) => unknown) | undefined;
   /** Checked on a member at the end of each run, when all devices have synced, once for each of `spaces`. */
@@ -129,7 +130,7 @@ export interface AppTestOptions<
   readonly spaces?:
     | Readonly<Record<string, Readonly<Record<string, Authorization | readonly Authorization[]>>>>
     | undefined;
-  /** From 1 to 5. Default: 1. */
+  /** From 1 to 5. Default: 1, and one for each user in the scenario `members`. */
   readonly members?: number | undefined;
   /** The length of each story, from 1 to 1,000. Default: 40. */
   readonly steps?: number | undefined;
@@ -181,7 +182,14 @@ function refuse(isWrong: boolean, text: string): void {
 /** Rejects invalid options, so that a test cannot pass without testing anything. Throws `InvalidOption`. */
 export function checkApp(options: AppTestOptions): App {
   const current = checkVersion(options, 'testApp', OPTIONS);
-  const { previous, rules, setup, invariant, space, replay, hasUndo = false, members = 1, steps = 40 } = options;
+  const { previous, rules, setup, invariant, space, replay, hasUndo = false, steps = 40 } = options;
+  const users = usersOf(options);
+  const isOnMembers = options.scenario === 'members';
+  const { members = isOnMembers ? users.size : 1 } = options;
+  refuse(
+    isOnMembers && users.size > Math.min(members, 5),
+    'The scenario `members` needs a member for each user, and has at most 5.',
+  );
   const { runs = replay === undefined ? 20 : 1, seed = Math.floor(Math.random() * 2 ** 31) } = options;
   const earlier = previous === undefined ? [] : [checkVersion(previous, '`previous`', VERSION_OPTIONS)];
   checkFunctions({ setup, invariant });
@@ -197,7 +205,6 @@ export function checkApp(options: AppTestOptions): App {
     refuse(!Array.isArray(replay), '`replay` must be a list of step numbers.');
     for (const number of replay) checkInteger('replay', number, 1, steps);
   }
-  const users = usersOf(options);
   const spaces = spacesOf(options, users);
   return {
     versions: [current, ...earlier],
@@ -235,7 +242,14 @@ function eventsOf(options: AppTestOptions): Pick<App, 'hasRedo' | 'tabs' | 'faul
   refuse(!areKnown, `\`faults\` takes a list with any of ${FAULTS.join(', ')}.`);
   refuse(faults.includes('storage') && tabs === undefined, 'The fault `storage` needs `tabs`.');
   refuse(faults.includes('deletedSpace') && spaces === undefined, 'The fault `deletedSpace` needs `spaces`.');
-  refuse(!['everyday', 'restore', 'mistake'].includes(scenario), '`scenario` must be everyday, restore or mistake.');
+  refuse(
+    !['everyday', 'members', 'restore', 'mistake'].includes(scenario),
+    '`scenario` must be everyday, members, restore or mistake.',
+  );
+  refuse(
+    scenario === 'members' && (tabs ?? spaces ?? options.previous) !== undefined,
+    'The scenario `members` has no devices. Omit `tabs`, `spaces` and `previous`.',
+  );
   refuse(
     scenario !== 'everyday' && faults.length > 0,
     `The scenario \`${scenario}\` has its own faults. Omit \`faults\`.`,

@@ -71,6 +71,8 @@ export function checkFree(user: string, store: Store | Space, { collections }: V
   for (const definition of Object.values(collections)) {
     const rows = collection(store, definition);
     for (const { row } of rows.trashed.get()) {
+      // The list may not have a remote insert or restore yet.
+      if (StoredRows.of(store).hasId(rowNamed(definition, row.id))) continue;
       const values: Readonly<Record<string, unknown>> = row;
       const isFree = (fields: readonly string[]): boolean =>
         fields.every((name) => (values[name] ?? '') !== '') && rows.getBy(valuesIn(fields, row) as never) === undefined;

@@ -61,6 +61,7 @@ export function storyOf(app: App, seed: number): Step[] {
   const third = Random.of(seed, 5);
   // Over a distance, users act in bursts, so that a fault finds several pushes in flight.
   const bursts = app.faults.includes('distance') ? Random.of(seed, 7) : null;
+  const hasDevices = app.scenario !== 'members';
   const undoing = new Set<string>();
   let [tab, isOutage] = [0, false];
   const offline = new Set<string>();
@@ -81,9 +82,9 @@ export function storyOf(app: App, seed: number): Step[] {
       offline: isOffline ? 0 : 3 * faults,
       online: isOffline ? 1 : 0.3,
       sync: 1.5,
-      restart: faults,
-      interrupt: isOffline ? 2 * faults : 0,
-      rights: rightsCount > 1 ? 1.5 * faults : 0,
+      restart: hasDevices ? faults : 0,
+      interrupt: hasDevices && isOffline ? 2 * faults : 0,
+      rights: hasDevices && rightsCount > 1 ? 1.5 * faults : 0,
       closeSpace: spaces.size > 0 ? 4 : 0,
       spaceRight: changing.length > 0 ? 2 * faults : 0,
       signOut: spaces.size > 0 ? (isOffline ? 2 : 0.5) * faults : 0,

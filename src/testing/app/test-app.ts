@@ -50,6 +50,7 @@ interface Player {
  */
 const SCENARIOS = {
   everyday: { storyOf, Player: World, proof: 'batches accepted' },
+  members: { storyOf, Player: World, proof: 'batches written' },
   restore: { storyOf: twinStoryOf, Player: Twins, proof: 'records that the backup lacks' },
   mistake: { storyOf: mistakeStoryOf, Player: Twins, proof: 'deletes undone' },
 };

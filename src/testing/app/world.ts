@@ -34,6 +34,7 @@ import { replaceGlobals } from './globals.ts';
 import { violation } from './laws.ts';
 import { engineOf } from './ledger.ts';
 import { checkMarksLeft, watchPurger } from './member-deletes.ts';
+import { MemberUser } from './member-user.ts';
 import { checkMoves } from './moves.ts';
 import { DISTANT, FAST, Line, type Network, SLOW, type Speed } from './network.ts';
 import type { App, AppMember, Version } from './options.ts';
@@ -106,6 +107,8 @@ export class World {
   readonly #withSpaces = new Set<Store>();
   /** By the user who had the device first. */
   readonly #devices = new Map<string, Device>();
+  /** In the scenario `members`: the user of each member, by the member's copy. */
+  readonly #memberUsers = new Map<Store | Space, MemberUser>();
   /** The devices that were lost, or whose user has signed out. */
   readonly #lost: Device[] = [];
   /** What the app's backend grants now. */
@@ -185,6 +188,16 @@ export class World {
     return this.#spaces.filter(({ isDeleted }) => !isDeleted);
   }
 
+  /** The ledger follows all writes of the members, and not only what the library does there by itself. */
+  get #followsMembers(): boolean {
+    return this.#scripts !== undefined || this.#app.scenario === 'members';
+  }
+
+  /** The name of an action on a member that has not finished. */
+  get #memberAction(): string | undefined {
+    return [...this.#memberUsers.values()].flatMap(({ pending }) => pending)[0];
+  }
+
   get #first(): Member {
     return this.#members[0] as Member;
   }
@@ -218,6 +231,7 @@ export class World {
     for (const { name, rights } of this.#spaces)
       for (const [user, [right]] of spaces.get(name ?? '') ?? []) rights.set(user, right);
     for (const tested of this.#used) await this.#setUp(tested);
+    if (this.#app.scenario === 'members') return this.#addMemberUsers();
     for (const [user, [rights]] of users) {
       this.#rights.set(user, rights as IssueOptions);
       await this.#addDevice(user, user, this.#newDrive(), random.int(versions.length));
@@ -225,9 +239,19 @@ export class World {
     await this.#until(() => [...this.#devices.values()].every(({ isSynced }) => isSynced), SYNC_MS);
   }
 
+  async #addMemberUsers(): Promise<void> {
+    const [space] = this.#spaces as [TestedSpace];
+    await this.#until(() => this.#divergence() === undefined, SYNC_MS);
+    for (const [index, user] of [...this.#app.users.keys()].entries()) {
+      const [{ line, store }, data] = [this.#members[index] as Member, space.members[index] as Store | Space];
+      const each = new MemberUser({ app: this.#app, user, space, line, store, data, note: this.#note });
+      this.#memberUsers.set(data, each);
+      await line.process.run(() => each.start());
+    }
+  }
+
   async #setUp(space: TestedSpace): Promise<void> {
-    // With scripts, the ledger follows all writes of the members already.
-    const stop = this.#scripts
+    const stop = this.#followsMembers
       ? undefined
       : space.ledger.follow(space.data, `setup${space.where}`, (batch) => space.results.writtenOnMember(batch));
     await this.#onMember('`setup`', space, (member) => this.#app.setup?.(member));
@@ -306,6 +330,7 @@ export class World {
 
   async #take(step: Step): Promise<void> {
     this.#step = { label: `${step.number}.`, seed: step.seed };
+    if (this.#app.scenario === 'members') return this.#takeOnMember(step);
     this.#devices.get(step.user)?.focus(step.tab);
     await this.#carryOut(step, this.#devices.get(step.user) as Device);
     if (step.seed % SAVING_STEPS === 1 && this.#app.space === undefined) this.#devices.get(step.user)?.awaitSaved();
@@ -314,6 +339,13 @@ export class World {
     for (const device of this.#devices.values()) device.checkSaved();
     this.#devices.get(step.user)?.checkSeparate();
     if (this.#app.spaces.size > 0) await this.#devices.get(step.user)?.checkListed();
+  }
+
+  async #takeOnMember(step: Step): Promise<void> {
+    [...this.#memberUsers.values()][[...this.#app.users.keys()].indexOf(step.user)]?.take(step);
+    const isSynced = (): boolean => this.#members.some(({ line }) => !line.isUp) || this.#divergence() === undefined;
+    if (step.type === 'sync') await this.#until(isSynced, SYNC_MS, 500);
+    await this.#process.sleep(step.pauseMs);
   }
 
   async #carryOut(step: Step, device: Device): Promise<unknown> {
@@ -407,7 +439,7 @@ export class World {
       for (const space of this.#existing) {
         const { name = this.#app.space, members } = space;
         const data = (members[index] = name === undefined ? store : await process.run(() => store.space(name)));
-        if (this.#scripts !== undefined) process.run(() => this.#followWrites(member, space, data));
+        if (this.#followsMembers) process.run(() => this.#followWrites(member, space, data));
         process.run(() => this.#followRelations(member, space, data));
       }
     }
@@ -417,6 +449,7 @@ export class World {
     space.ledger.follow(data, name + space.where, (batch) => {
       space.results.writtenOnMember(batch);
       this.#scripts?.written(space, data, batch);
+      this.#memberUsers.get(data)?.written(batch);
     });
   }
 
@@ -426,7 +459,7 @@ export class World {
     const validated = members > 1 ? [] : validatedIn([rules].flat(), space.name ?? this.#app.space);
     const relations = new RelationCheck(`The store of ${name}${space.where}`, data, versions[0]);
     // A member that reads a collection also removes its leftovers.
-    if (this.#scripts === undefined)
+    if (!this.#followsMembers)
       space.ledger.follow(data, name + space.where, (batch) => space.results.writtenOnMember(batch), true);
     relations.follow(
       () => !space.isDeleted,
@@ -550,9 +583,9 @@ export class World {
     if (this.#app.spaces.size > 0) await this.#settleClosed(devices);
     let countBefore = -1;
     const isQuiet = (): boolean => {
-      const isIdle = devices.every(
-        (device) => device.pendingAction === undefined && device.isSynced && !device.hasUnsentFiles,
-      );
+      const isIdle =
+        this.#memberAction === undefined &&
+        devices.every((device) => device.pendingAction === undefined && device.isSynced && !device.hasUnsentFiles);
       const batchCount = this.#spaces.reduce((sum, { ledger }) => sum + ledger.batches.length, 0);
       const count =
         isIdle && this.#scripts?.pending === undefined && this.#divergence() === undefined ? batchCount : -1;
@@ -617,6 +650,11 @@ export class World {
     const script = this.#scripts?.pending;
     if (script !== undefined)
       throw new SimulationFailure('Stuck', `The script \`${script}\` has not finished. It must not await real I/O.`);
+    if (this.#memberAction !== undefined)
+      throw new SimulationFailure(
+        'Stuck',
+        `The action \`${this.#memberAction}\` has not finished. It must not await real I/O.`,
+      );
     for (const space of this.#existing) space.checkSeparate(name, space.data, this.#spaces);
     for (const device of devices) device.checkSeparate();
     for (const { results } of this.#spaces) results.checkWhole();
@@ -633,6 +671,7 @@ export class World {
     for (const { space, work, opened } of devices.flatMap((device) => device.copies))
       if (opened !== undefined && !space.isDeleted) work.checkDeletedRows(space.ledger);
     for (const device of devices) device.checkOrphans();
+    for (const user of this.#memberUsers.values()) await user.check();
     for (const { work, batches } of copies) work.checkRemoved(batches);
     for (const { batches } of copies) checkMoves(batches);
     for (const check of copies.flatMap(({ undoChecks }) => undoChecks)) check.checkRefused();
@@ -671,17 +710,25 @@ export class World {
         ),
       );
     this.#note('the devices stop, and the retention passes');
-    this.#scheduler.skippedMs += Math.max(...retentions, ...own) + DAY_MS;
-    await this.#until(() => this.#existing.every(isClosed), SETTLE_MS);
+    await this.#skip(Math.max(...retentions, ...own));
+    await this.#until(() => this.#existing.every(isClosed), SETTLE_MS, QUIET_MS);
     // A member counts the grace period from when it gets the closure.
     await this.#process.sleep(QUIET_MS);
     this.#note('the grace period passes');
-    this.#scheduler.skippedMs += GRACE_MS + DAY_MS;
+    await this.#skip(GRACE_MS);
     const hasMarks = (): boolean => this.#existing.some(({ data }) => !engineOf(data).marks.keysUnder('').next().done);
-    await this.#until(() => !hasMarks(), SETTLE_MS);
+    await this.#until(() => !hasMarks(), SETTLE_MS, QUIET_MS);
     const [key] = this.#markedKeys();
     if (key !== undefined) throw violation(5, `${key} is still stored after its retention and the grace period.`);
     for (const { results, where, data } of this.#existing) results.checkData(this.#first.name + where, dataOf(data));
+  }
+
+  /** Sets the wall clock ahead by a day more than this. An idle named space notices that only at its next event. */
+  async #skip(ms: number): Promise<void> {
+    this.#scheduler.skippedMs += ms + DAY_MS;
+    for (const { members } of this.#existing)
+      for (const [index, data] of members.entries())
+        await this.#members[index]?.process.run(() => data.refresh(PASSING_KEY, { r: 1 }));
   }
 
   #checkFinished(device: Device): void {

@@ -46,6 +46,13 @@ export const APP_SETTINGS: readonly [name: string, options: BoardOptions, count:
     { hasScripts: true, hasRules: false, space: 'team:7', members: 2, faults: ['outage'] },
     1,
   ],
+  ['an app with a trash, on members alone', { trash: 'all', scenario: 'members', hasRules: false }, 2],
+  ['an app with relations, on members alone', { relations: 'all', scenario: 'members', hasRules: false }, 1],
+  [
+    'an app on members alone whose edits meet deletes',
+    { isOnlyEditing: true, scenario: 'members', hasRules: false },
+    1,
+  ],
 ];
 
 export const isWholeBoard = ({ relations, trash, stocks, isOnlyEditing, hasScripts }: BoardOptions): boolean =>

@@ -151,7 +151,7 @@ const detach: AppAction<Current, Editor> = ({ space: store, state: { files } }) 
   return key !== undefined && files.delete(key) && filesOf(store).delete(key);
 };
 
-export interface BoardOptions extends Pick<AppTestOptions, 'tabs' | 'faults' | 'hasRedo'> {
+export interface BoardOptions extends Pick<AppTestOptions, 'tabs' | 'faults' | 'hasRedo' | 'scenario'> {
   readonly space?: string;
   readonly spaces?: AppTestOptions['spaces'];
   readonly members?: number;
@@ -206,6 +206,7 @@ export function boardApp({
   tabs,
   faults,
   hasRedo,
+  scenario,
   hasRules = true,
   hasUndo = true,
 }: BoardOptions): AppTestOptions<Current, Editor, Previous> {
@@ -221,6 +222,7 @@ export function boardApp({
     tabs,
     faults,
     hasRedo,
+    scenario,
     collections: { cards, sales },
     rules: hasRules ? [schemaRule(cards), cardRules, noSpam, unlessLocked] : undefined,
     users: { ann: { claims: { role: 'admin' } }, bob: { quotaBytes }, cat: [{}, ...lesser] },

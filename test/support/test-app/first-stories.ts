@@ -10,6 +10,7 @@ const IN_FULL_TIER = new Set([
   'the default space of three members',
   'an app with relations, in two tabs with redo',
   'an app with a trash',
+  'an app with a trash, on members alone',
   'an app with stocks',
 ]);
 
@@ -18,7 +19,7 @@ export const isInFullTier = ([name]: (typeof APP_SETTINGS)[number]): boolean => 
 /** Checks the laws, and that the stories have reached what the setting is about. */
 export async function checkFirstStories(testBoard: typeof Board.testBoard, options: Board.BoardOptions): Promise<void> {
   const { counts } = await testBoard(options, { seed: 1_000, runs: FIRST_STORY_COUNT });
-  expect(counts['batches accepted']).toBeGreaterThan(0);
+  expect(counts[options.scenario === 'members' ? 'batches written' : 'batches accepted']).toBeGreaterThan(0);
   if (options.stocks) expect(counts['takes refused while enough was left']).toBeGreaterThan(0);
   else if (options.hasScripts) expect(counts['rows confirmed']).toBeGreaterThan(0);
   if (options.trash === 'all') expect(counts['purges by members']).toBeGreaterThan(0);

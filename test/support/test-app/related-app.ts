@@ -132,7 +132,7 @@ const ACTIONS: Record<string, AppAction<Related, undefined>> = {
 const FOCUSED = { orphans: { comment, deleteTask }, duplicates: { addProject, deleteProject } };
 
 export interface RelatedOptions
-  extends Pick<AppTestOptions, 'tabs' | 'faults' | 'hasRedo' | 'space' | 'spaces' | 'members'> {
+  extends Pick<AppTestOptions, 'tabs' | 'faults' | 'hasRedo' | 'space' | 'spaces' | 'members' | 'scenario'> {
   readonly hasRules?: boolean;
   readonly hasUndo?: boolean;
   /** With a kind of conflict, users do only what leads to it. */

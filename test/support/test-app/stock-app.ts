@@ -69,7 +69,7 @@ const SCRIPTS: AppTestOptions<Shop>['scripts'] = {
 };
 
 export interface StockOptions
-  extends Pick<AppTestOptions, 'tabs' | 'faults' | 'hasRedo' | 'space' | 'spaces' | 'members'> {
+  extends Pick<AppTestOptions, 'tabs' | 'faults' | 'hasRedo' | 'space' | 'spaces' | 'members' | 'scenario'> {
   readonly hasRules?: boolean;
   readonly hasUndo?: boolean;
   readonly hasScripts?: boolean;

@@ -1,6 +1,6 @@
 /**
- * An app with a trash, for `testApp`. Folders and notes have one. A note cascades from its folder, and a link from both its
- * note and its label. Labels have no trash, so their delete erases links, also hidden ones.
+ * An app with a trash, for `testApp`. Folders and notes have a short retention. A note cascades from its folder, and a link from both its
+ * note and its label. Labels and links have the default retention.
  *
  * The rules refuse some moves, purges and restored links, so that deletes and undos meet refusals.
  */
@@ -137,10 +137,10 @@ const COMMON: Record<string, Action> = {
 const [restore, purge] = [inTrash('restore'), inTrash('purge')];
 
 export interface TrashOptions
-  extends Pick<AppTestOptions, 'tabs' | 'faults' | 'hasRedo' | 'space' | 'spaces' | 'members'> {
+  extends Pick<AppTestOptions, 'tabs' | 'faults' | 'hasRedo' | 'space' | 'spaces' | 'members' | 'scenario'> {
   readonly hasRules?: boolean;
   readonly hasUndo?: boolean;
-  /** With `none`, the collections have no trash, so each delete erases. */
+  /** With `none`, no collection has the option `trash`, and users neither restore nor purge. */
   readonly trash?: 'all' | 'none';
   /** Default: a few seconds. */
   readonly retentionMs?: number;
