@@ -361,6 +361,8 @@ export class UndoCheck {
     const expected = new Map(
       changes
         .filter((write) => isPlain(write) && !step.leftovers?.includes(write))
+        // The undo of a restore is a new delete, which takes the children that are shown then.
+        .filter(({ unmarks }) => unmarks.every(({ parent }) => parent === undefined))
         .filter((write) => isKept(write) && !this.#hasLeftMissingRow(write))
         .map((write) => [write.path, this.#reverted(write)]),
     );

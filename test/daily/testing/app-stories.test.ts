@@ -4,12 +4,9 @@ import { loadMutants } from '../../support/mutants/app-mutants.ts';
 import { APP_SETTINGS, FIRST_STORY_COUNT, isWholeBoard } from '../../support/test-app/app-settings.ts';
 import { isDefaultSeed, isThorough, runs, SEED } from '../../support/effort.ts';
 import { excuse } from '../../support/test-app/excuses.ts';
-import { RELEASED_TIMING } from '../../support/test-app/recorded-stories.ts';
 
 /** As one bundle, the app runs much faster than through the test runner's imports. */
-const releasedTiming = { patches: RELEASED_TIMING };
-const boardWith = await loadMutants([releasedTiming]);
-const { testBoard } = boardWith();
+const { testBoard } = (await loadMutants([]))();
 
 // The previous version warns about each card whose state it does not know.
 beforeEach(() => void vi.spyOn(console, 'warn').mockImplementation(() => {}));
@@ -47,17 +44,6 @@ test('a story with scripts plays the same way twice, also where members forward 
       { seed: SEED, runs: 1, steps: 20 },
     );
   expect(await play()).toEqual(await play());
-});
-
-test("an undo passes the second delete of a row, which has removed only a script's concurrent field", async () => {
-  const story = { seed: 180_341, runs: 1, steps: 20, replay: [1, 2, 5, 6, 10, 16, 18, 19] };
-  const { counts } = await testBoard({ hasScripts: true, space: 'team:7', members: 4, faults: ['outage'] }, story);
-  expect(counts).toMatchObject({ 'action remove': 2, 'undos of open steps': 1 });
-});
-
-test("the rules see that a late removal takes a tag that another device's undo has restored", async () => {
-  const story = { seed: 1_743_399_002, runs: 1, replay: [25, 26, 27, 28, 37, 38] };
-  expect((await testBoard({ hasScripts: true }, story)).counts['batches accepted']).toBe(4);
 });
 
 test('closing an app while its storage is full for a long time is no failure, and loses no write', async () => {
@@ -105,24 +91,7 @@ test('a batch that has closed its own commit counts as durable with that commit'
   expect((await testBoard({ trash: 'none' }, story)).counts).toMatchObject({ crashes: 1 });
 });
 
-test("F4: law 11 reports a saved row whose device never gets the tombstone of the parent's delete", async () => {
+test('a saved row is listed although its device was offline when an earlier delete of its parent arrived', async () => {
   const story = { seed: 1_410_800_002, runs: 1, replay: [7, 21, 32, 33, 34] };
-  await expect(testBoard({ relations: 'all', hasRules: false }, story)).rejects.toMatchObject({
-    facts: { violation: 'Law11', knownFault: 'F4' },
-  });
-});
-
-test('a saved row goes with a later delete of its parent, although an earlier one arrives afterwards', async () => {
-  const story = { seed: 1_410_800_002, runs: 1, replay: [6, 7, 21, 23, 24, 33, 34, 36] };
-  expect((await testBoard({ relations: 'all', hasRules: false }, story)).counts['batches accepted']).toBe(20);
-});
-
-test.each([
-  ['F13', 'Law5', { trash: 'none' }, 5_512_014],
-  ['F56', 'Law4', { relations: 'all' }, 5_512_096],
-] as const)('a failure names the known fault %s', async (knownFault, violation, options, seed) => {
-  const story = { seed, runs: 1, replay: Array.from({ length: 40 }, (_, i) => i + 1) };
-  const played = boardWith(releasedTiming).testBoard(options, story);
-  await expect(played).rejects.toMatchObject({ facts: { violation, knownFault } });
-  boardWith();
+  expect((await testBoard({ relations: 'all', hasRules: false }, story)).excused).toEqual({});
 });

@@ -1,4 +1,4 @@
-/** Law 16 of `testApp`: with a trash, a delete that is undone at once changes nothing. */
+/** Law 16 of `testApp`: a delete that is undone at once changes nothing. */
 import { expect, test } from 'vitest';
 import { defineCollection, rowRules } from '../../../src/app/collections/index.ts';
 import { testApp } from '../../../src/testing/app/test-app.ts';

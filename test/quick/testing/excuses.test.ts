@@ -27,7 +27,7 @@ test('a corrupt record needs no excuse if the result is right', () => {
 
 test('a test can excuse only a listed fault, and its excuses add up', () => {
   expect(() => excuse('F0')).toThrow('not a known fault');
-  excuse('F4');
-  excuseAll({ excused: { F4: 2, F135: 1 } });
-  expect([takeExcuses(), takeExcuses()]).toEqual(['F4 × 3, F135 × 1', '']);
+  excuse('F2');
+  excuseAll({ excused: { F2: 2, F135: 1 } });
+  expect([takeExcuses(), takeExcuses()]).toEqual(['F2 × 3, F135 × 1', '']);
 });

@@ -28,6 +28,8 @@ const TRASH: board.BoardOptions = { trash: 'all', hasUndo: false };
 
 const STOCKS: board.BoardOptions = { stocks: 'kept', hasUndo: false };
 
+const firstSteps = (count: number): number[] => Array.from({ length: count }, (_, i) => i + 1);
+
 /** It turns the line of an addition into that of a take. */
 const TAKE_WITHOUT_SHARE: Patch = [
   '../crdts/stocks/stock',
@@ -88,7 +90,7 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     options: { isOnlyEditing: true, hasRules: false, hasUndo: false },
     seed: 2,
     replay: [11, 12, 13, 14, 15],
-    patches: [['core/replica/outcomes/lost-edits', 'this.#touched.add(map)', 'null']],
+    patches: [['core/replica/outcomes/lost-edits', 'this.#touched.add(keyPrefixOf(path) + TYPE_BYTES.map)', 'null']],
   },
   {
     law: 'Law5',
@@ -268,20 +270,6 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     patches: [['app/collections/parts', 'definition.references.some(isCascading)', 'false']],
   },
   {
-    law: 'Law11',
-    fault: 'a leaf does not hand back a saved row, although it sees an earlier delete of the parent',
-    options: { relations: 'all', hasRules: false },
-    seed: 1_410_800_002,
-    replay: [7, 21, 32, 33],
-    patches: [
-      [
-        'app/collections/orphans/orphan-rows',
-        'this.#wasDeletedBefore(mapOf(reference.parent, parent), entry)',
-        'false',
-      ],
-    ],
-  },
-  {
     law: 'Law12',
     fault: 'a member accepts a unique value that is taken',
     options: DUPLICATES,
@@ -304,36 +292,76 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     ],
   },
   {
-    law: 'Law11',
-    fault: 'the children of a row in the trash are shown',
+    law: 'Law1',
+    fault: 'a mark hides what its author has not seen',
+    options: { isOnlyEditing: true, hasRules: false, hasUndo: false },
+    seed: 2,
+    replay: firstSteps(15),
+    patches: [['../crdts/deletes/cover', "entry.kind === 'live' && this.deletions.some(({ seen }) => seen.has(entry.actor, entry.n))", "entry.kind === 'live' && this.deletions.length > 0"]],
+  },
+  {
+    law: 'Law2',
+    fault: 'a delete leaves the children of its row',
     options: TRASH,
     seed: 1,
-    replay: [1, 2],
-    patches: [
-      ['core/schema/row-state', '!source.exists(key) || isTrashed(source, collection, id)', '!source.exists(key)'],
-    ],
+    replay: firstSteps(12),
+    patches: [['app/collections/writing/row-delete', 'add(child, parent)', 'null']],
+  },
+  {
+    law: 'Law12',
+    fault: 'a deleted row keeps its id',
+    options: TRASH,
+    seed: 1,
+    replay: firstSteps(12),
+    patches: [['app/collections/writing/trash', 'reservationOf(parentsOf(hub).records, `${name}/${id}`, trash !== undefined)', "deletionsHiding(hub.source, keyPrefix(`${name}/${id}`)).length > 0 ? 'trash' : undefined"]],
   },
   {
     law: 'Law5',
-    fault: 'a member purges a row before its retention is over',
+    fault: 'a member closes a delete before its retention is over',
     options: TRASH,
     seed: 1,
-    replay: [1, 2],
-    patches: [['api/store/features/trash-purge', 'sinceMs + retentionMs!', 'sinceMs']],
+    replay: firstSteps(2),
+    patches: [['core/replica/trash/purger', 'this.retentionOf(nameAt(key, 0)) ?? root.retentionMs', '0']],
   },
   {
     law: 'Law5',
-    fault: 'a member drops the mark of a row that it has',
+    fault: 'a member erases a closed row without the grace period',
     options: TRASH,
     seed: 1,
-    replay: [1, 2],
-    patches: [
-      [
-        'app/collections/rules/trash-rules',
-        'before !== null || !isPurged(rows, definition, id)',
-        '(onlyMarks(row) && batch.discard(row.changes.filter(onlyAdds)), true)',
-      ],
-    ],
+    replay: firstSteps(2),
+    patches: [['core/replica/trash/purger', 'Math.max(seenMs, root.closure.atMs) + GRACE_MS', 'seenMs']],
+  },
+  {
+    law: 'Law5',
+    fault: 'a member erases nothing while all members are on',
+    options: TRASH,
+    seed: 1,
+    replay: firstSteps(2),
+    patches: [['core/replica/trash/purger', 'this.#heard.has(dot)', 'false']],
+  },
+  {
+    law: 'Law5',
+    fault: 'an idle named space does not wake for its purge',
+    options: { ...TRASH, space: 'team:7' },
+    seed: 1,
+    replay: firstSteps(2),
+    patches: [['core/spaces/space-upkeep', 'purger?.dueMs ?? this.#purgeMs', 'NEVER']],
+  },
+  {
+    law: 'Law5',
+    fault: 'a member does not list its edit of a deleted row',
+    options: { isOnlyEditing: true, scenario: 'members', hasRules: false, hasUndo: false },
+    seed: 2,
+    replay: firstSteps(20),
+    patches: [['core/replica/outcomes/lost-edits', 'this.#ownEditsAt(map).length === 0', 'true']],
+  },
+  {
+    law: 'Law1',
+    fault: 'rules see a compensating value in a deleted row',
+    options: TRASH,
+    seed: 1000,
+    replay: firstSteps(40),
+    patches: [['core/replica/rule-features', 'purger.visitChanged()', 'undefined']],
   },
   {
     law: 'Law5',

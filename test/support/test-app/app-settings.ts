@@ -46,7 +46,8 @@ export const APP_SETTINGS: readonly [name: string, options: BoardOptions, count:
     { hasScripts: true, hasRules: false, space: 'team:7', members: 2, faults: ['outage'] },
     1,
   ],
-  ['an app with a trash, on members alone', { trash: 'all', scenario: 'members', hasRules: false }, 2],
+  ['an app that uses the ids of deleted rows again', { trash: 'reused', hasRedo: true }, 2],
+  ['an app with a trash, on members alone', { trash: 'reused', scenario: 'members', hasRules: false }, 2],
   ['an app with relations, on members alone', { relations: 'all', scenario: 'members', hasRules: false }, 1],
   [
     'an app on members alone whose edits meet deletes',

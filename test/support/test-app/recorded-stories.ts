@@ -14,7 +14,7 @@ export interface RecordedStory extends Omit<AppMutant, 'fault'> {
 }
 
 /** Gives links the timing of 0.5.0: no offer, and one push in flight. A story that is hard to find again can keep its seed with this. */
-export const RELEASED_TIMING: readonly Patch[] = [
+const RELEASED_TIMING: readonly Patch[] = [
   ['core/replica/links/hello-exchange', "role === 'leaf' && link.proven !== null", 'false'],
   ['core/sync/flow/round-trip', 'this.#shortestMs >= DISTANT_MS', 'false'],
 ];
@@ -99,20 +99,6 @@ export const RECORDED_STORIES: readonly RecordedStory[] = [
     patches: [['browser/follower/following', 'this.#reportIfWithdrawn(pending, isRejected)', 'null']],
   },
   {
-    name: 'an orphan that is deleted and then restored with its parent leaves the list',
-    options: { relations: 'orphans', hasRules: false },
-    seed: 111,
-    replay: [18, 19, 20, 21, 24, 25, 27, 30, 31, 34, 38],
-    law: 'Law11',
-    patches: [
-      [
-        'app/collections/orphans/orphans',
-        'this.#finder.staysListed(id, receipt)',
-        'this.#finder.staysListed(id, receipt) && (this.#change([this.#state.idOf(receipt)], []), true)',
-      ],
-    ],
-  },
-  {
     name: 'a vote is validated apart from those that a stopped member has passed only to devices',
     options: { hasUndo: false, isOnlyVoting: true, members: 2, faults: ['outage'] },
     seed: 3,
@@ -189,14 +175,6 @@ export const RECORDED_STORIES: readonly RecordedStory[] = [
     replay: [7, 10, 16, 19, 20, 39],
     law: 'Law4',
     patches: [['core/sync/upload/upload', 'peer.contains(earlier)', 'peer.hasAll(earlier)']],
-  },
-  {
-    name: 'law 5 lets a member drop the mark of a row whose insert it has refused',
-    options: { trash: 'all', tabs: 2, hasRedo: true },
-    seed: 1_701_315_002,
-    replay: [7, 8, 23, 29],
-    law: 'Law5',
-    patches: [['testing/app/member-deletes', 'followsRefusedInsert(ledger, engine, write)', 'false']],
   },
   {
     name: "a follower tab repeats the leader's reset of a counter that has older tombstones",

@@ -97,6 +97,7 @@ const inTrash =
     return unlessInvalid(() => random.pick(calls)?.());
   };
 
+const FOLDERS = ['a', 'b', 'x', 'y'];
 const NAMES = ['a', 'b', 'c'];
 
 const deleteFolder = deleteIn('folders');
@@ -134,14 +135,26 @@ const COMMON: Record<string, Action> = {
   }),
 };
 
+/** Inserts a folder or a note with the id of one that the setup has made, if that is deleted. */
+const reuse: Action = (device) => {
+  const { folders, notes } = device.collections;
+  const [id, folder] = [device.random.pick(FOLDERS), anyOf(device, 'folders')];
+  return unlessInvalid(() => {
+    if (isFree(device, `folders/${id}`)) return folders.insert({ id, name: id });
+    return folder && isFree(device, `notes/${id}-red`) && notes.insert({ id: `${id}-red`, folder, views: 1 });
+  });
+};
+
+const isFree = ({ space }: Device, key: string): boolean => space.map(key).field('id').register().get() === undefined;
+
 const [restore, purge] = [inTrash('restore'), inTrash('purge')];
 
 export interface TrashOptions
   extends Pick<AppTestOptions, 'tabs' | 'faults' | 'hasRedo' | 'space' | 'spaces' | 'members' | 'scenario'> {
   readonly hasRules?: boolean;
   readonly hasUndo?: boolean;
-  /** With `none`, no collection has the option `trash`, and users neither restore nor purge. */
-  readonly trash?: 'all' | 'none';
+  /** With `none`, no collection has the option `trash`, and users neither restore nor purge. With `reused`, they also insert the ids of deleted rows. */
+  readonly trash?: 'all' | 'none' | 'reused';
   /** Default: a few seconds. */
   readonly retentionMs?: number;
 }
@@ -153,7 +166,7 @@ export function trashApp({
   hasUndo = true,
   ...options
 }: TrashOptions): AppTestOptions<Trashing, undefined> {
-  const schema = schemaOf(trash === 'all', retentionMs);
+  const schema = schemaOf(trash !== 'none', retentionMs);
   const dismiss: Action = ({ space }) => {
     const refused = refusedActions(space, schema);
     return Promise.all(refused.get().map(({ id }) => refused.dismiss(id)));
@@ -167,7 +180,7 @@ export function trashApp({
     setup: ({ store, collections }) =>
       store.batch(() => {
         for (const id of ['red', 'blue']) collections.labels.insert({ id, example: undefined });
-        for (const folder of ['a', 'b', 'x', 'y']) {
+        for (const folder of FOLDERS) {
           collections.folders.insert({ id: folder, name: folder });
           for (const label of ['red', 'blue']) {
             const { id: note } = collections.notes.insert({ id: `${folder}-${label}`, folder });
@@ -175,6 +188,6 @@ export function trashApp({
           }
         }
       }),
-    actions: { ...COMMON, dismiss, ...(trash === 'all' && { restore, restoreAgain: restore, purge }) },
+    actions: { ...COMMON, dismiss, ...(trash !== 'none' && { restore, restoreAgain: restore, purge }), ...(trash === 'reused' && { reuse, reuseAgain: reuse }) },
   };
 }

@@ -7,13 +7,14 @@ import { hasCode } from '../../../../crdts/errors/error.ts';
 import { Positions } from '../../../../crdts/lists/positions.ts';
 import { Client } from '../../../api/client/index.ts';
 import { type ApiStore, createApi, responseOf } from '../../../api/http/api.ts';
-import { openIn } from '../../../api/store/open-in.ts';
+import { type Environment, openIn } from '../../../api/store/open-in.ts';
 import { replacePositions } from '../../../api/writes/positions.ts';
 import type { Space } from '../../../api/store/space/space-api.ts';
 import type { Store } from '../../../api/store/store.ts';
 import { takeOver } from '../../../api/store/take-over.ts';
 import type { RecoveryOptions } from '../../../api/types/recovery.ts';
 import { collection } from '../../../app/collections/collection.ts';
+import type { Purger } from '../../../core/replica/trash/purger.ts';
 import type { Authorize } from '../../../runtime/spaces/rights/authorize.ts';
 import { Random } from '../../kit/random.ts';
 import { collectionsOf } from '../copy.ts';
@@ -32,6 +33,8 @@ export type Way = 'restart' | 'restore' | 'plain restore';
 /** The end of a run waits for the purge of a trash whose retention is at most this. */
 const RETENTION_MS_MAX = 60_000;
 
+const HELD_MS = 2 ** 40;
+
 export interface Member {
   readonly name: string;
   readonly disk: Disk;
@@ -47,9 +50,11 @@ export class Members {
   /** The bytes of the backup. */
   #backup: Promise<Uint8Array[]> | undefined;
   /**
-   * While true, no trash is purged because its retention has ended. It is set for restarted members until the devices
-   * are back. Restored members must postpone the purge themselves, which the comparison of the two runs then checks.
+   * While true, no delete is closed. It is set for restarted members until the devices are back. Restored members must
+   * postpone that themselves, which the comparison of the two runs then checks.
    */
+  #isRetentionHeld = false;
+  readonly #purgers: Purger[] = [];
 
   constructor(stage: Stage) {
     this.#stage = stage;
@@ -109,9 +114,24 @@ export class Members {
       authorize: app.spaces.size === 0 ? undefined : authorize,
     };
     replacePositions(new Positions(process.random.bytes(8)));
-    const store = await process.run(() => openIn(line.environment, options));
+    const roleWith: Environment['roleWith'] = (...given) => (parts) => {
+      const role = line.environment.roleWith(...given)(parts);
+      if (role.purger !== undefined) this.#holdRetentions(role.purger);
+      return role;
+    };
+    const store = await process.run(() => openIn({ ...line.environment, roleWith }, options));
     store.on('error', (error) => scheduler.fail(thrownBy(`The store of ${name}`, error)));
     return (this.all[index] = { name, disk, line, store, copies: new Map() });
+  }
+
+  /** The store sets `retentionOf` after the replica has been made. */
+  #holdRetentions(purger: Purger): void {
+    let { retentionOf } = purger;
+    Object.defineProperty(purger, 'retentionOf', {
+      get: () => (this.#isRetentionHeld ? () => HELD_MS : retentionOf),
+      set: (given: Purger['retentionOf']) => (retentionOf = given),
+    });
+    this.#purgers.push(purger);
   }
 
   async #openSpaces({ line, store, copies }: Member): Promise<void> {
@@ -187,6 +207,7 @@ export class Members {
 
   /** Call after the loss of all members. */
   comeBack(way: Way): Promise<void> {
+    this.#isRetentionHeld = way === 'restart';
     return way === 'restart' ? this.restart() : this.#restore(way === 'restore' ? {} : undefined);
   }
 
@@ -201,6 +222,8 @@ export class Members {
    */
   async resume(): Promise<void> {
     const { line, store, copies } = this.first;
+    this.#isRetentionHeld = false;
+    for (const purger of this.#purgers) purger.revisitAll();
     await line.process.run(() => store.recovery.close());
     const isPurged = (data: Store | Space): boolean =>
       Object.values(this.#stage.app.versions[0].collections)
