@@ -6,7 +6,8 @@
  *     the row has a marker          its values are discarded. Its id stays if `insert` allows the stored row
  *     the row has no marker         all of it is discarded. A marker that comes alone stays
  *
- * The id stays so that a delete by the same device counts, although that device has never seen the first seed.
+ * The id stays so that a delete by the same device counts, although that device has never seen the first seed. So does a
+ * cascading reference that equals the stored one. Without it, that device's delete of the parent would take the row for moved out.
  *
  * A *seed* is one device's write of a starter row (src/app/collections/seeds/seed.ts). Its *marker* is a register
  * beside the row, which outlasts a delete (crdts/rows/seed-marker.ts). A value is *entered* unless it has one of the
@@ -17,11 +18,12 @@ import { ofKind, TOMBSTONE, except } from '../../../../crdts/records/record.ts';
 import { markerPathOf } from '../../../../crdts/rows/seed-marker.ts';
 import { stockRecordAt } from '../../../../crdts/stocks/stock-path.ts';
 import { isUndoTombstone } from '../../../../crdts/types/counter-undo.ts';
-import { decodeValue } from '../../../../crdts/types/register.ts';
+import { decodeValue, registerValue } from '../../../../crdts/types/register.ts';
 import { type Change, isCounter, type ProposedBatch } from '../../../core/replica/rules/validation/rule.ts';
 import type { AnyRow } from '../reading/rows.ts';
 import { mapOf } from '../relations/relations.ts';
 import type { ProposedRow } from './proposed-row.ts';
+import { isCascading, suffixOfReference } from '../../../core/schema/row-state.ts';
 
 /** Returns true if the batch is a later seed of the row, and has been dealt with. Otherwise the usual rules validate it. */
 export function acceptsLateSeed(row: ProposedRow, batch: ProposedBatch, mayInsert: (row: AnyRow) => boolean): boolean {
@@ -38,7 +40,10 @@ export function acceptsLateSeed(row: ProposedRow, batch: ProposedBatch, mayInser
     before !== null &&
     existsAfter &&
     (idChange === undefined ? !hasMarker && namesStoredId(marker) : hasMarker && mayInsert(before.row));
-  batch.discard(isKept ? values : changes);
+  const references = row.definition.references.filter(isCascading).map((each) => map + suffixOfReference(each));
+  const repeatsParent = ({ path, before: stored, added }: Change): boolean =>
+    references.includes(path) && registerValue(added, 0) === registerValue(stored, 0);
+  batch.discard(isKept ? values.filter((change) => !repeatsParent(change)) : changes);
   return true;
 }
 

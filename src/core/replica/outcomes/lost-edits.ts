@@ -244,16 +244,23 @@ export class LostEdits {
   }
 
   #ownEditsIn(path: Path, shown: readonly Entry[]): LostEdit[] {
-    return editsIn(path, shown).filter(({ id }) => {
-      const [actor, n] = dotOfId(id);
-      return timeOf(id) >= this.#startTime && this.#isOwn({ actor, n });
+    return editsIn(path, shown).flatMap((edit) => {
+      const [[actor, n], time] = [dotOfId(edit.id), timeOf(edit.id)];
+      return time >= this.#startTime && this.#isOwn({ actor, n })
+        ? { ...edit, id: this.#idOf(time, { actor, n }) }
+        : [];
     });
+  }
+
+  /** The list groups records by the timestamp in their ids. The events of a member's batch share only its millisecond. */
+  #idOf(time: number, dot: Dot): string {
+    return idOf(this.#outcomes === null ? time - (time % 1_000) : time, dot);
   }
 
   #additionsBeyond(deletions: readonly Deletion[], line: Path): { id: string; line: Path; amount: number }[] {
     const isOwn = (entry: Entry): boolean => entry.time >= this.#startTime && this.#isOwn(entry);
     return growthBeyond(deletions, this.#core.engine.read(line).entries, isOwn).map(([entry, amount]) => {
-      const id = idOf(entry.time, entry);
+      const id = this.#idOf(entry.time, entry);
       // If the chain's last addition was refused, that has this id in the list.
       const earlier = idOf(justBefore(entry.time), { actor: entry.actor, n: chainOf(entry).begin });
       return { id: this.#isRefused({ id }) ? earlier : id, line, amount };

@@ -23,10 +23,11 @@ import { isEntered } from '../../../../crdts/causality/timestamp.ts';
 import { counterValue } from '../../../../crdts/types/counter.ts';
 import { decodeValue, encodeValue } from '../../../../crdts/types/register.ts';
 import { isOn } from '../../../../crdts/types/toggle.ts';
-import { idOf, readRecord, type RefusedRecord, writeRecord } from '../../cluster/notices.ts';
+import { idOf, readRecord, type RefusedRecord, writeRecord, dotOfId } from '../../cluster/notices.ts';
 import { readChecksummed, withChecksum } from '../../sync/checksummed.ts';
 import { mayHaveLeftovers, type UnclaimedEdit } from '../../../../crdts/rows/leftovers.ts';
 import { isStockFlag } from '../../../../crdts/stocks/stock-records.ts';
+import type { Identity } from '../../cluster/identity.ts';
 
 export const LOST_ROWS: Key = 'h\0\0sl';
 
@@ -66,6 +67,7 @@ export function editsIn(path: Path, entries: readonly Entry[]): LostEdit[] {
 
 interface RowReplica {
   readonly engine: Engine;
+  readonly identity?: Pick<Identity, 'self' | 'isOwn'> | undefined;
 }
 
 /** The host of a store or space, with the optional access to its engine that `unclaimedIn` needs. */
@@ -82,11 +84,15 @@ export function unclaimedIn(host: RowHost, map: Path): UnclaimedEdit[] {
 }
 
 /** Like `unclaimedIn`, for a row that is known to have leftovers. */
-export function unclaimedAmongLeftovers({ engine }: RowReplica, map: Path): UnclaimedEdit[] {
-  const copied = new Set(lostEditsAt(engine.store, map)?.map(({ id }) => id));
+export function unclaimedAmongLeftovers({ engine, identity }: RowReplica, map: Path): UnclaimedEdit[] {
+  const edits = lostEditsAt(engine.store, map);
+  const copied = new Set(edits?.map(({ id }) => dotOfId(id).join()));
+  // A member gives a row its key at once. Without one, its own values there are no user's work, and nobody will claim them.
+  const isNoWork = (id: string): boolean =>
+    edits === null && identity?.self.role === 'member' && identity.isOwn(dotOfId(id)[0]);
   return [...engine.records(map, endOfPrefix(map))]
     .flatMap(([path, { entries }]) => editsIn(path, engine.marks.coverAt(map)?.show(path, entries) ?? entries))
-    .filter(({ id }) => !copied.has(id))
+    .filter(({ id }) => !copied.has(dotOfId(id).join()) && !isNoWork(id))
     .map(({ id, path }) => ({ id, path, isStockFlag: isStockFlag(path) }));
 }
 

@@ -53,7 +53,7 @@ async function openFollower(options: OpenOptions): Promise<Store> {
   return tabs[1];
 }
 
-/** Ann has inserted the rows a and b, and is offline. All stores show the collection, and so remove leftovers. */
+/** Ann has inserted the rows a and b, and is offline. All stores show the collection, and so clear leftovers away. */
 async function setUp(validate?: OpenOptions['validate'], place = 'Node') {
   const { member, proxy } = await openProxied({ key, validate, pace: QUICK, spaces: spacesOption() });
   const space = place === 'a named space' ? 'team' : undefined;
@@ -235,12 +235,12 @@ describe.each(['a member', 'Node', 'a follower tab', 'HTTP'])('before its writer
   });
 
   if (place === 'HTTP')
-    test('so does a delete in a batch, but not one of the map', async () => {
+    test('so do a delete in a batch, and one of the map', async () => {
       const { hub, client } = await hideEdit();
       await client.batch([collection(client, tasks).toDelete('a')]);
       expect(hub.map('tasks/a').get('title')).toBe(EDIT.title);
       await client.map('tasks/a').clear();
-      expect(isCleared(hub)).toBe(true);
+      expect(hub.map('tasks/a').get('title')).toBe(EDIT.title);
     });
 
   test('an insert of the id is concurrent with the edit', async () => {
@@ -285,7 +285,7 @@ test('a writer that may only read by then still gets its edit back', async () =>
   await expect.poll(() => listedOn(again)).toEqual([EDIT]);
 });
 
-test('a member removes the values of a leaf that has stayed away for 30 days, a minute after it finds them', async () => {
+test('a member removes the values of a leaf that has stayed away for 30 days, a minute after it finds them in a purged row', async () => {
   const { hub, ann, openOnline, reconnect } = await setUp();
   const bob = await openOnline();
   await rowsOf(ann).delete('a');
@@ -297,6 +297,9 @@ test('a member removes the values of a leaf that has stayed away for 30 days, a 
   later(() => timers.mockRestore());
   const grace = () => timers.mock.calls.find(([{ name }, ms]) => name === 'end' && ms === 60_000)?.[0];
   await reconnect();
+  await new Promise(setImmediate);
+  expect(grace()).toBeUndefined();
+  await rowsOf(hub).purge('a', { force: true });
   await until(() => grace() !== undefined);
   expect(isCleared(hub)).toBe(false);
   grace()?.();
@@ -331,7 +334,8 @@ test('rules keep out orphans and double names, and all that work is listed as un
     rowRules(projects, {
       update: yes,
       insert: ({ after, reader }) => !readRows(reader, projects).find(({ name }) => name === after.name),
-      delete: ({ id, reader }) => !readRows(reader.after, tasks).find(({ project }) => project === id),
+      delete: ({ id, reader, action }) =>
+        action === 'restore' || !readRows(reader.after, tasks).find(({ project }) => project === id),
     }),
     rowRules(tasks, {
       update: yes,

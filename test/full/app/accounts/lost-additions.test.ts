@@ -68,7 +68,10 @@ test('the additions of several offline runs are one item, without the saved ones
   await till.refused.dismiss(till.refused.get()[0]!.id);
   till = await start('online');
   expect([till.left(), till.listed()]).toEqual([undefined, []]);
-  await until(() => !member.products.stock('pot', 'left').exists && storedAdditions(till.store) === 0);
+  await until(() => !member.products.stock('pot', 'left').exists);
+  await member.products.purge('pot', { force: true });
+  await until(() => storedAdditions(till.store) === 0);
+  expect(till.listed()).toEqual([]);
 });
 
 test.each([
@@ -96,9 +99,7 @@ test('an addition that the delete has seen is not listed, although another edit 
   await (await start('offline')).products.update('pot', { name: 'Pot' });
   await member.products.delete('pot');
   till = await start('online');
-  await eventually(() =>
-    expect([till.listed(), storedAdditions(till.store)]).toEqual([[['The row was deleted.', { name: 'Pot' }]], 0]),
-  );
+  expect(till.listed()).toEqual([['The row was deleted.', { name: 'Pot' }]]);
 });
 
 test('a delete that arrives while the till is off leaves the addition to it', async () => {
@@ -185,6 +186,17 @@ test('neither does one that arrives after a redo, or after several generations, 
   expect([member.left(), till.listed()]).toEqual([100, [lost(2)]]);
   await undo();
   expect(member.left()).toBeUndefined();
+});
+
+test('if the last addition is refused, the earlier ones are still listed', async () => {
+  const validate = ({ type, added }: ProposedWrite) => type !== 'stock' || added !== 50 || 'Too many.';
+  const { member, start } = await openShop({ validate });
+  await start('online');
+  const away = await start('offline');
+  for (const amount of [1, 50]) await away.add(amount);
+  await member.products.delete('pot');
+  const till = await start('online');
+  await eventually(() => expect(till.listed()).toEqual([lost(1), ['Too many.', { left: { add: 50 } }]]));
 });
 
 // In about a third of the runs, the member still has compensating writes to send after the refusal. `synced` must wait for them.

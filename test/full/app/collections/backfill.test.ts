@@ -117,7 +117,7 @@ test("the undo of a delete that met a backfill brings back the user's value", as
   await online.synced();
   await online.close();
   await reconnect([away]);
-  await eventually(() => expect(away.map('jobs/a').field('code').register().get()).toBe('A'));
+  await eventually(() => expect(away.map('jobs/a').get('name')).toBe('edited'));
   await history.undo();
   await expectRows(member, v2, [{ id: 'a', name: 'edited', code: 'mine' }]);
 });

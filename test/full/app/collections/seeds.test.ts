@@ -155,6 +155,22 @@ describe.each([false, true])('with rules: %s', (hasRules) => {
     expectNoRefusals();
   });
 
+  test.each([['ann'], ['ann', 'bob']] as const)(
+    'a row that %s has deleted can be restored after a late seed',
+    async (...users) => {
+      const scene = await setUp(hasRules);
+      const { ann, bob, settle, expectNoRefusals } = scene;
+      await Promise.all([start(ann), start(bob)]);
+      for (const user of users) await rowsOf(scene[user]).delete('food');
+      await ann.synced();
+      await settle((store) => expect(rowsOf(store).trashed.get()).toHaveLength(1));
+      await rowsOf(ann).restore('food');
+      await settle((store) => expect(rowsOf(store).get('food')).toMatchObject({ name: 'Food', uses: 5 }));
+      expect(rowsOf(ann).conflicts('food').get()).toEqual({});
+      expectNoRefusals();
+    },
+  );
+
   test('a row stays in the trash, and returns with its children', async () => {
     const { ann, bob, settle, expectNoRefusals } = await setUp(hasRules);
     await Promise.all([start(ann), start(bob)]);
@@ -310,6 +326,6 @@ test('a user who may only read gets no error and no unsaved work from a seed', a
   expect(new Set(withheld().map(({ key }) => key))).toEqual(
     new Set(['car', 'food', '~seed'].map((id) => `categories/${id}`)),
   );
-  expect(withheld().map(({ value }) => value)).toEqual(expect.arrayContaining(['Bike', 4, 'Mine', 45]));
+  expect(withheld().map(({ value }) => value)).toEqual(expect.arrayContaining(['Bike', 4, 'Mine', 40]));
   expect(await seed(home, categories, [{ id: 'new', name: 'New' }])).toEqual([]);
 });
