@@ -7,16 +7,15 @@
  *
  * The law: a saved row disappears only if somebody has deleted it, or a parent that it still belongs to, and has not taken that
  * back. A row also belongs to the parent into which the deleting user has moved it, even if that move is refused. A delete falls
- * with its author's refused move out of that parent, unless the author has since erased the moved row. An undo of a delete that
+ * with its author's refused move out of that parent. An undo of a delete that
  * stands is never refused. A purge is final, so a move that reaches the member after it finds its row erased, and is refused or
  * handed back.
  */
 export type User = 0 | 1;
 
 const DELETES = ['delete old', 'delete new', 'delete own', 'delete task', 'delete label', 'delete comment'] as const;
-const VERBS = ['move to new', 'move to own', 'add a comment', 'undo', ...DELETES] as const;
-const TRASH_VERBS = ['restore old', 'purge old'] as const;
-export type Verb = (typeof VERBS)[number] | (typeof TRASH_VERBS)[number];
+const VERBS = ['move to new', 'move to own', 'add a comment', 'undo', ...DELETES, 'restore old', 'purge old'] as const;
+export type Verb = (typeof VERBS)[number];
 
 export interface Story {
   readonly turns: readonly [readonly Verb[], readonly Verb[]];
@@ -102,8 +101,8 @@ function* turns(verbs: readonly Verb[], lengthMax: number, start: readonly Verb[
 }
 
 /** Returns every story with at most this many verbs and a delete. User 0 syncs first. */
-export function stories(lengthMax: number, hasTrash: boolean): Story[] {
-  const all = [...turns(hasTrash ? [...VERBS, ...TRASH_VERBS] : VERBS, lengthMax)];
+export function stories(lengthMax: number): Story[] {
+  const all = [...turns(VERBS, lengthMax)];
   return all.flatMap((first) =>
     all
       .filter((second) => first.length > 0 && first.length + second.length <= lengthMax)
@@ -121,11 +120,10 @@ export interface Outcome {
   readonly shown: ReadonlySet<string>;
   /** The rows that each device lists as not saved. */
   readonly listed: readonly [ReadonlySet<string>, ReadonlySet<string>];
-  readonly hasTrash: boolean;
 }
 
 /** Returns how the outcome breaks the law. */
-export function violationsOf({ steps, refused, shown, listed, hasTrash }: Outcome): string[] {
+export function violationsOf({ steps, refused, shown, listed }: Outcome): string[] {
   const accepted = steps.filter((step) => !refused.has(step));
   const isTakenBack = (step: Step): boolean =>
     accepted.some(
@@ -163,8 +161,7 @@ export function violationsOf({ steps, refused, shown, listed, hasTrash }: Outcom
     const { user, op, row, reverts } = step;
     const earlier = steps.slice(0, steps.indexOf(step)).filter((each) => each.user === user);
     const move = earlier.findLast(isMove);
-    const isTaskErased = !hasTrash && !isShownIn(step.view, 'task');
-    const isEmptied = !isTaskErased && move && refused.has(move) && move.view.rows.get('task')![0] === row;
+    const isEmptied = move && refused.has(move) && move.view.rows.get('task')![0] === row;
     if (op === 'delete' && isEmptied && !refused.has(step)) found.push(`the delete of ${row} stands without the move`);
     if (refused.has(step) && !listed[user].has(row)) found.push(`the refused ${op} of ${row} is not listed`);
     if (reverts?.op === 'delete' && refused.has(step) && !refused.has(reverts) && !mayBeGone(row, reverts))

@@ -1,9 +1,10 @@
 /**
  * In-memory stores that support `hearsay/live` and sync only when the test says so. A sync brings everything at once.
- * A batch that throws is not rolled back. A store lasts until its test ends.
+ * A batch that throws is not rolled back, and a restore finds no children. A store lasts until its test ends.
  */
 import { onTestFinished } from 'vitest';
 import { actorFrom } from '../../../crdts/causality/dot.ts';
+import { CoveredRecords, type ReadableRecords } from '../../../crdts/deletes/covered-records.ts';
 import { Engine } from '../../../crdts/engine/engine.ts';
 import { removalsUnder } from '../../../crdts/handles/host.ts';
 import type { Path } from '../../../crdts/encoding/path.ts';
@@ -26,10 +27,16 @@ class ManualReplica extends Replica {
   constructor(number: number) {
     super({ actor: actorFrom(new Uint8Array(8).fill(number)), nowMs: () => 1_000 });
     const host = this.spaceHost;
-    const apply = host.write.bind(host);
+    const [stored, store] = [{ entries: host.entries, scan: host.scan }, host.write.bind(host)];
+    // The plain replica knows nothing of the marks of deleted rows.
+    const entries: ReadableRecords['entries'] = (path) => new CoveredRecords(stored).entries(path);
+    const scan: ReadableRecords['scan'] = (...range) => new CoveredRecords(stored).scan(...range);
+    const apply = (edits: readonly Edit[]): void => {
+      for (const edit of edits) store([new CoveredRecords(stored).coverAt(edit.path)?.spare(edit) ?? edit]);
+    };
     const write = (edits: readonly Edit[]): Write => this.#context.aroundWrite(edits, () => (apply(edits), DONE));
     const removeUnder = (prefix: Path): Write => write(removalsUnder(host, prefix));
-    Object.assign(host, { shared: new SharedContext(this.#context), write, removeUnder });
+    Object.assign(host, { shared: new SharedContext(this.#context), entries, scan, write, removeUnder });
     this.#context.space = this;
     this.#replaceRecords();
     onTestFinished(() => this.#context.showEmpty());

@@ -1,6 +1,9 @@
 /**
- * A plain model of undo for one row: a list of batches, each with its user, its writes and its verdict. The row is the
- * result of the batches that are not known to be refused. Users take turns, and all verdicts arrive between two turns.
+ * A plain model of undo for one id: a list of batches, each with its user, its effect and its verdict. Each insert creates
+ * a row, and a delete hides rows. What is shown is the result of the batches that are not known to be refused. Users take turns,
+ * and all verdicts arrive between two turns.
+ *
+ * A refusal can leave values that no delete covers, and those show in the next row with the id. The stories avoid that.
  */
 export type User = 0 | 1;
 export type Verb = 'insert' | 'edit' | 'delete' | 'undo' | 'redo';
@@ -12,15 +15,26 @@ export interface Action {
   readonly isBad: boolean;
 }
 
-/** `id`, `title`, `votes`, and `tag N` for each tag. */
+/** `title`, `votes`, and `tag N` for each tag. */
 type Fields = Record<string, number | undefined>;
 
-interface Batch {
+interface Effect {
+  /** The number of the action that inserted the row. */
+  readonly row: number;
+  /** The fields that it sets or removes, and then the votes that it adds. */
+  readonly writes?: Fields;
+  readonly votes?: number;
+  /** Set for an insert and for each undo or redo of one. */
+  readonly isOfInsert?: boolean;
+  /** The rows that its mark covers. */
+  readonly hides?: readonly number[];
+  /** The batches whose marks it removes. */
+  readonly lifts?: readonly Batch[];
+}
+
+interface Batch extends Effect {
   readonly user: User;
   readonly verb: Verb;
-  /** The fields that it sets or removes, and then the votes that it adds. */
-  readonly writes: Fields;
-  readonly votes: number;
   readonly reverts: Batch | undefined;
   readonly isDoomed: boolean;
   /** The fields that were absent both before and after its turn. The other user cannot know that it wrote them. */
@@ -33,16 +47,14 @@ interface Batch {
   isSkipped: boolean;
 }
 
-type Effect = Pick<Batch, 'writes' | 'votes'>;
-
 export const FIRST_ROW = { title: 0, votes: 100, tags: [0] };
 
-const removing = (fields: Fields, start = ''): Fields =>
+const removing = (fields: Fields, start: string): Fields =>
   Object.fromEntries(Object.keys(fields).flatMap((name) => (name.startsWith(start) ? [[name, undefined]] : [])));
 
-function fieldsAfter(batches: readonly Batch[]): Fields {
-  const fields: Fields = { id: 1, title: FIRST_ROW.title, votes: FIRST_ROW.votes, 'tag 0': 0 };
-  for (const { writes, votes } of batches) {
+function fieldsAfter(batches: readonly Batch[], row: number): Fields {
+  const fields: Fields = row === 0 ? { title: FIRST_ROW.title, votes: FIRST_ROW.votes, 'tag 0': 0 } : {};
+  for (const { writes, votes = 0 } of batches.filter((batch) => batch.row === row)) {
     Object.assign(fields, writes);
     if (votes !== 0) fields.votes = (fields.votes ?? 0) + votes;
   }
@@ -51,26 +63,54 @@ function fieldsAfter(batches: readonly Batch[]): Fields {
 
 export class UndoModel {
   readonly #all: Batch[] = [];
+  /** A batch has followed a refused one in the same turn. */
+  #hasLeftovers = false;
 
   get #batches(): Batch[] {
     return this.#all.filter(({ isDoomed, isValidated }) => !(isDoomed && isValidated));
   }
 
+  /** The batches whose marks stand. */
+  get #marks(): Batch[] {
+    const batches = this.#batches;
+    return batches.filter((batch) => batch.hides && !batches.some(({ lifts }) => lifts?.includes(batch)));
+  }
+
+  get #rows(): number[] {
+    return [0, ...this.#batches.flatMap(({ verb, row }) => (verb === 'insert' ? row : []))];
+  }
+
+  get #shown(): number | undefined {
+    return this.#rows.find((row) => !this.#marks.some(({ hides }) => hides!.includes(row)));
+  }
+
   get row(): object | undefined {
-    const { id, title, votes = 0, ...tags } = fieldsAfter(this.#batches);
-    return id === undefined ? undefined : { title, votes, tags: Object.values(tags).sort((a = 0, b = 0) => a - b) };
+    if (this.#shown === undefined) return undefined;
+    const { title, votes = 0, ...tags } = fieldsAfter(this.#batches, this.#shown);
+    return { title, votes, tags: Object.values(tags).sort((a = 0, b = 0) => a - b) };
+  }
+
+  /** Whether a refusal may mix two rows after this action. */
+  mayMixRows(verb: Verb): boolean {
+    const doomed = this.#all.filter(({ isDoomed, isValidated }) => isDoomed && !isValidated);
+    if (verb === 'insert') return this.#hasLeftovers || doomed.length > 0;
+    return (
+      this.#all.some((batch) => batch.verb === 'insert') &&
+      doomed.some(({ hides, lifts, verb }) => hides || lifts || verb === 'insert')
+    );
   }
 
   validate(): void {
-    const before = fieldsAfter(this.#batches.filter(({ isValidated }) => isValidated));
+    const before = this.#batches.filter(({ isValidated }) => isValidated);
     const turn = this.#all.filter(({ isValidated }) => !isValidated);
     for (const batch of turn) batch.isValidated = true;
     for (const { reverts: step } of turn)
       if (step && this.#all.filter(({ reverts, isCause }) => reverts === step && isCause).length > 1)
         step.isSkipped = step.isGivenUp = true;
-    const rows = [before, fieldsAfter(this.#batches)].filter(({ id }) => id);
-    for (const batch of turn)
-      batch.unseen = Object.keys(batch.writes).filter((name) => !rows.some((row) => name in row));
+    for (const batch of turn) {
+      const states = [before, this.#batches].map((batches) => fieldsAfter(batches, batch.row));
+      batch.unseen = Object.keys(batch.writes ?? {}).filter((name) => !states.some((fields) => name in fields));
+    }
   }
 
   /** The steps that an undo or redo would try, newest first. */
@@ -87,9 +127,12 @@ export class UndoModel {
 
   /** An insert or edit writes the title and only tag `n`, and adds 2 ** n votes. Returns whether it has written. */
   act({ user, verb, isBad }: Action, n: number): boolean {
-    const now = fieldsAfter(this.#batches);
     const add = (effect: Effect, reverts?: Batch): boolean => {
-      const buildsOnRefusal = reverts !== undefined && this.#batches.some(({ isDoomed }) => isDoomed);
+      const followsRefusal = this.#batches.some(({ isDoomed }) => isDoomed);
+      this.#hasLeftovers ||= followsRefusal;
+      // A restore and a new delete depend only on their step.
+      const dependsOnAll = effect.writes !== undefined || (effect.isOfInsert && effect.hides !== undefined);
+      const buildsOnRefusal = reverts !== undefined && (dependsOnAll ? followsRefusal : reverts.isDoomed);
       const isDoomed = isBad || buildsOnRefusal;
       this.#all.push({
         user,
@@ -104,44 +147,43 @@ export class UndoModel {
       return true;
     };
     const values = { title: n, [`tag ${n}`]: n };
-    if (verb === 'insert') return add({ writes: { ...removing(now), id: 1, ...values }, votes: 2 ** n });
-    if (verb === 'edit') return add({ writes: { ...removing(now, 'tag'), ...values }, votes: 2 ** n });
-    if (verb === 'delete') {
-      // A refusal must not bring a field back into the deleted row.
-      const unvalidated = this.#all.filter(({ isValidated }) => !isValidated).map(({ writes }) => writes);
-      return add({ writes: removing(Object.assign({}, now, ...unvalidated)), votes: 0 });
-    }
+    const row = this.#shown ?? n;
+    if (verb === 'insert') return add({ row, isOfInsert: true, writes: values, votes: 2 ** n });
+    if (verb === 'edit')
+      return add({ row, writes: { ...removing(fieldsAfter(this.#batches, row), 'tag'), ...values }, votes: 2 ** n });
+    if (verb === 'delete') return add({ row, hides: this.#rows });
     for (const step of this.stack(user, verb)) {
-      const effect = this.#reversal(step, now);
+      const effect = this.#reversal(step);
       if (effect !== undefined) return add(effect, step);
       step.isSkipped = true;
     }
     return false;
   }
 
-  #reversal(step: Batch, now: Fields): Effect | undefined {
+  #reversal(step: Batch): Effect | undefined {
+    const { row, isOfInsert = false } = step;
+    if (step.hides !== undefined) {
+      const lifts = this.#marks.filter(({ hides }) => hides!.includes(row));
+      const isOnlyOwn = lifts.every(({ hides }) => hides!.every((each) => step.hides!.includes(each)));
+      return this.#shown === undefined && lifts.includes(step) && isOnlyOwn ? { row, isOfInsert, lifts } : undefined;
+    }
+    if (this.#shown !== row) return undefined;
     const batches = this.#batches;
     const at = batches.indexOf(step);
-    const [before, after] = [fieldsAfter(batches.slice(0, at)), fieldsAfter(batches.slice(0, at + 1))];
-    const later = batches.slice(at + 1);
-    const theirs = later.filter(({ user, isGivenUp, verb }) => user !== step.user || (isGivenUp && verb !== 'undo'));
+    const theirs = batches
+      .slice(at + 1)
+      .filter((batch) => batch.row === row && batch.writes !== undefined)
+      .filter(({ user, isGivenUp, verb }) => user !== step.user || (isGivenUp && verb !== 'undo'));
+    if (isOfInsert) return theirs.length > 0 ? undefined : { row, isOfInsert, hides: [row] };
+    if (step.lifts !== undefined) {
+      const redoable = this.stack(step.user, 'redo').flatMap(({ hides = [] }) => hides);
+      return { row, hides: this.#rows.filter((each) => each === row || !redoable.includes(each)) };
+    }
+    const [before, after] = [fieldsAfter(batches.slice(0, at), row), fieldsAfter(batches.slice(0, at + 1), row)];
     const isReplaced = (name: string): boolean =>
-      theirs.some(({ writes, unseen }) => name in writes && !unseen?.includes(name));
-    // An own insert that had to stay has made it another row.
-    const isAnotherRow = later.some(
-      ({ user, isSkipped, verb, writes }) => user === step.user && isSkipped && verb !== 'undo' && writes.id,
-    );
-    if (isReplaced('id') || isAnotherRow || now.id !== after.id || (!before.id && !after.id)) return undefined;
-    if (!before.id)
-      return theirs.some(
-        ({ writes, votes, unseen = [] }) =>
-          Object.keys(writes).length > unseen.length || (votes && unseen.length === 0),
-      )
-        ? undefined
-        : { writes: removing(now), votes: 0 };
-    if (!after.id) return { writes: { ...removing(now), ...before }, votes: 0 };
-    const names = Object.keys(step.writes).filter((name) => before[name] !== after[name] && !isReplaced(name));
-    return { writes: Object.fromEntries(names.map((name) => [name, before[name]])), votes: -step.votes };
+      theirs.some(({ writes, unseen }) => name in writes! && !unseen?.includes(name));
+    const names = Object.keys(step.writes!).filter((name) => before[name] !== after[name] && !isReplaced(name));
+    return { row, writes: Object.fromEntries(names.map((name) => [name, before[name]])), votes: -step.votes! };
   }
 }
 
@@ -161,7 +203,7 @@ export function* stories(lengthMax: number, isPrompt: boolean, start: readonly A
     if (isPrompt || user !== start.at(-1)?.user) model.validate();
     const writes: Verb[] = model.row === undefined ? ['insert'] : ['edit', 'delete'];
     const reversals = (['undo', 'redo'] as const).filter((verb) => model.stack(user, verb).length > 0);
-    for (const verb of [...writes, ...reversals]) {
+    for (const verb of [...writes, ...reversals].filter((each) => !model.mayMixRows(each))) {
       for (const isBad of [false, true]) {
         const story = [...start, { user, verb, isBad }];
         yield story;

@@ -36,7 +36,7 @@ import { EDITED_SUFFIX, ID_SUFFIX, isTrashMark, TRASHED_SUFFIX } from '../../../
 import { coverIn } from '../../../core/schema/deleting.ts';
 import { isEntered } from '../../../../crdts/causality/timestamp.ts';
 import { addToCounter, counterValue, isSummary } from '../../../../crdts/types/counter.ts';
-import { byPrecedence, decodeValue, registerValue, rivals, writeTombstone } from '../../../../crdts/types/register.ts';
+import { decodeValue, registerValue, rivals, writeTombstone } from '../../../../crdts/types/register.ts';
 import { turnOn } from '../../../../crdts/types/toggle.ts';
 import type { Write } from '../../../runtime/node/write.ts';
 import { type DeletedDocument, deleteDocumentAgain, restoreDocument } from '../deleted-documents.ts';
@@ -417,11 +417,13 @@ export class Plan {
     const ids = ofKind(storedOf(host.entries(row.path + ID_SUFFIX)), 'live');
     const own = all.find(({ id, parent }) => id === row.id && parent === undefined);
     const idsOf = ({ seen }: Deletion): Entry[] => ids.filter(({ actor, n }) => seen.has(actor, n));
-    // A mark also lists the ids of earlier rows, but the newest is that of its own.
-    const [id] = own ? idsOf(own).sort(byPrecedence) : [];
+    const listed = own ? idsOf(own) : [];
+    // A delete also lists the ids of other deleted rows, which are not to return. The undo of an insert does not.
+    const anchor = this.#changes.get(row.path + ID_SUFFIX);
+    const id = listed.find((each) => row.insert !== undefined || anchor?.trace.showsValueOf(anchor, [each]));
     const hiding = id ? all.filter((each) => idsOf(each).includes(id)) : [];
-    // Somebody has restored the row, or has deleted a later one with its id.
-    const isOvertaken = own ? hiding.some((each) => idsOf(each).sort(byPrecedence)[0] !== id) : ids.length > 0;
+    // Somebody has restored the row, or has deleted another one with its id.
+    const isOvertaken = own ? hiding.flatMap(idsOf).some((each) => !listed.includes(each)) : ids.length > 0;
     if (isOvertaken) return [];
     if (id && hiding.every((each) => each.parent === undefined && isRestorable(each))) return hiding;
     this.hasLostRow ||= !isShown(host, row.path);

@@ -77,9 +77,9 @@ export class Stacks {
   dependencies(step: Step, keys: ReadonlySet<string>): Dot[] {
     const infos = new Set(unrefused(step).map(({ info }) => info));
     const traces = [...keys].flatMap((key) => [...this.tracesOf(key)]);
-    for (const { changes } of traces) {
+    for (const { path, changes } of traces) {
       // An earlier undo depends on everything before it, so the list can start there.
-      const from = changes.findLastIndex(({ info }) => info.isReversal && !info.isRefused);
+      const from = changes.findLastIndex(({ info }) => info.revertedKeys?.has(nameAt(path, 0)) && !info.isRefused);
       for (const { info } of changes.slice(Math.max(0, from))) if (!info.isRefused) infos.add(info);
     }
     return [...infos].flatMap(({ write }) => write?.currentDots.at(-1) ?? []);

@@ -42,8 +42,8 @@ export interface BatchInfo {
   readonly number: number;
   /** Undefined for an upload, which changes no record here. */
   readonly write: Write | undefined;
-  /** True for an undo or redo. */
-  readonly isReversal: boolean;
+  /** For an undo or redo: the keys on whose earlier batches it depends (rule 3 in undo.ts). */
+  readonly revertedKeys?: ReadonlySet<string> | undefined;
   /** For an undo or redo on a leaf: the earlier events whose refusal would refuse it too. */
   readonly dependsOn: readonly Dot[];
   isRefused: boolean;

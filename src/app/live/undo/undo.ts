@@ -99,6 +99,7 @@ interface Reverting {
   readonly files: readonly FileChange[];
   /** What it does to rows. */
   readonly rows: RowChange[];
+  readonly keys: ReadonlySet<string>;
   readonly dependsOn: readonly Dot[];
 }
 
@@ -244,7 +245,7 @@ export class UndoHistory extends Opaque {
     const earlier = this.#refusals && [...this.#stacks.dependencies(step, keys), ...plan.origins];
     const dependsOn = [...(earlier ?? []), ...edits.flatMap((edit) => edit.dependsOn ?? [])];
     const done: RowChange[] = [];
-    this.#reverting = { step, plan, files: changes, rows: done, dependsOn };
+    this.#reverting = { step, plan, files: changes, rows: done, keys, dependsOn };
     for (const listener of hubOf(this.#source.store).revertListeners) listener(edits.map(({ path }) => path));
     let write: Write;
     try {
@@ -359,8 +360,8 @@ export class UndoHistory extends Opaque {
     write: Write | undefined,
     reverting: Reverting | null,
   ): Batch {
-    const [isReversal, dependsOn] = [reverting !== null, reverting?.dependsOn ?? []];
-    const info = { number: ++this.#batchCount, write, isReversal, dependsOn, isRefused: false };
+    const [revertedKeys, dependsOn] = [reverting?.keys, reverting?.dependsOn ?? []];
+    const info = { number: ++this.#batchCount, write, revertedKeys, dependsOn, isRefused: false };
     const nowMs = this.#host.nowMs();
     const undeleted = new Undeleted(this.#host, others.rows);
     const units = unitsOf(this.#source, undeleted, records);

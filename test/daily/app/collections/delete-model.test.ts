@@ -3,9 +3,10 @@
  * undo everything, and the first rows must be back.
  */
 import { expect, test } from 'vitest';
+import { hasCode } from '../../../../crdts/errors/error.ts';
 import { refusedWrites } from '../../../../src/app/accounts/index.ts';
 import { collection, defineCollection, ref, rowRules, unique } from '../../../../src/app/collections/index.ts';
-import { undoHistory } from '../../../../src/app/live/index.ts';
+import { type UndoHistory, undoHistory } from '../../../../src/app/live/index.ts';
 import { generateKey, issueToken, type Store, type Write } from '../../../../src/index.ts';
 import {
   FIRST_ROWS,
@@ -18,7 +19,6 @@ import {
   violationsOf,
 } from '../../../support/features/delete-model.ts';
 import { EFFORT, SEED } from '../../../support/effort.ts';
-import { excuse } from '../../../support/test-app/excuses.ts';
 import { openLeaf, openProxied } from '../../../support/features/files.ts';
 import { startProxy } from '../../../support/network/proxy.ts';
 import { afterEachTidy, later, tidy, until } from '../../../support/stores.ts';
@@ -28,34 +28,26 @@ afterEachTidy();
 /** Stories that share a cluster, each under its own prefix. */
 const GROUP_SIZE = 25;
 
-function define(hasTrash: boolean) {
-  const options = hasTrash ? { trash: { retentionMs: 86_400_000 } } : {};
+function define() {
   const cascade = { onDelete: 'cascade' } as const;
-  const projects = defineCollection('projects', { name: unique(''), author: '' }, options);
-  const labels = defineCollection('labels', { author: '' }, options);
-  const tasks = defineCollection('tasks', { project: ref(projects, cascade), author: '' }, options);
+  const projects = defineCollection('projects', { name: unique(''), author: '' });
+  const labels = defineCollection('labels', { author: '' });
+  const tasks = defineCollection('tasks', { project: ref(projects, cascade), author: '' });
   const comments = defineCollection('comments', { task: ref(tasks, cascade), author: '' });
   const links = defineCollection('links', { task: ref(tasks, cascade), label: ref(labels, cascade), author: '' });
   return { projects, labels, tasks, comments, links };
 }
 type Schema = ReturnType<typeof define>;
 
-/**
- * Nobody may insert a row in another user's name, so an undo depends on what the member can verify. By default, a member
- * refuses the undo of a delete that has missed an edit. The law needs an app that allows it.
- */
+/** Nobody may insert a row in another user's name, so a restore must not be validated as an insert. */
 const rulesOf = (schema: Schema) =>
   Object.values(schema).map((definition) =>
-    rowRules(
-      definition as Schema['labels'],
-      {
-        insert: ({ user, after }) => after.author === user,
-        update: () => true,
-        delete: () => true,
-        restore: () => true,
-      },
-      { allowsInexactRestores: true },
-    ),
+    rowRules(definition as Schema['labels'], {
+      insert: ({ user, after }) => after.author === user,
+      update: () => true,
+      delete: () => true,
+      restore: () => true,
+    }),
   );
 
 const nameOf = (row: string) => (/^(old|new|own)/.test(row) ? 'projects' : `${row.replace(/\d/, '')}s`) as keyof Schema;
@@ -107,9 +99,19 @@ class Board {
   }
 }
 
+/** An undo throws if its row's parent is missing. The row then stays in the trash. */
+function hasUndone(history: UndoHistory): boolean {
+  try {
+    return history.undo() !== undefined;
+  } catch (error) {
+    if (hasCode(error, ['InvalidRow'])) return true;
+    throw error;
+  }
+}
+
 /** Returns the violations, each with its story. */
-async function playAll(group: readonly Story[], hasTrash: boolean, hasRules: boolean): Promise<string[]> {
-  const [key, schema] = [generateKey(), define(hasTrash)];
+async function playAll(group: readonly Story[], hasRules: boolean): Promise<string[]> {
+  const [key, schema] = [generateKey(), define()];
   const { member, proxy } = await openProxied({ key, validate: hasRules ? rulesOf(schema) : undefined });
   // The leaves learn this address, and would use it while their own lines are cut.
   proxy.cut();
@@ -161,21 +163,15 @@ async function playAll(group: readonly Story[], hasTrash: boolean, hasRules: boo
       refused,
       shown,
       listed: [boards[0]![at]!.listed, boards[1]![at]!.listed],
-      hasTrash,
     });
     if (boards.some((own) => [...own[at]!.shown].join() !== [...shown].join())) violations.push('the replicas differ');
-    const haveBothUndone = story.turns.every(([first, second]) => first?.startsWith('delete') && second === 'undo');
-    for (const text of violations) {
-      const row = /^the undo of the delete of (\w+) is refused$/.exec(text)?.[1];
-      if (haveBothUndone && shown.has(row ?? '')) excuse('F157');
-      else found.push(`${textOf(story)} ${text}`);
-    }
+    found.push(...violations.map((text) => `${textOf(story)} ${text}`));
   }
 
   for (let isDone = false; !isDone; ) {
     isDone = true;
     for (const own of histories) {
-      for (const history of own) if (history.undo() !== undefined) isDone = false;
+      for (const history of own) if (hasUndone(history)) isDone = false;
       await settle();
     }
   }
@@ -188,36 +184,24 @@ async function playAll(group: readonly Story[], hasTrash: boolean, hasRules: boo
     const lost = story.turns.flat().includes('purge old')
       ? []
       : [...FIRST_ROWS.keys()].filter((row) => !shown.has(row) && !isListedAsUnsaved(row));
-    if (lost.length === 0) continue;
-    const mayMeetF154 = !hasTrash && isNameShared && story.turns.flat().includes('delete task');
-    if (mayMeetF154 && lost.every((row) => boards.some((own) => own[at]!.listed.has(row)))) excuse('F154');
-    else found.push(`${textOf(story)} after undoing everything, ${lost.join()} is lost`);
+    if (lost.length > 0) found.push(`${textOf(story)} after undoing everything, ${lost.join()} is lost`);
   }
   await tidy();
   return found;
 }
 
 /** All stories of up to two verbs. Each unit of effort adds a tenth of those with three, and a 200th of those with four. */
-function chosen(hasTrash: boolean): Story[] {
+function chosen(): Story[] {
   const strideOf = ({ turns }: Story): number => [10, 200][turns.flat().length - 3] ?? 1;
-  return stories(4, hasTrash).filter((story, at) => (at * 7 + SEED) % strideOf(story) < EFFORT);
+  return stories(4).filter((story, at) => (at * 7 + SEED) % strideOf(story) < EFFORT);
 }
 
-test.each([
-  ['rules', false, true],
-  ['a trash and rules', true, true],
-  ['a trash and no rules', true, false],
-])('with %s, a delete takes only what its author meant', async (_, hasTrash, hasRules) => {
-  const all = chosen(hasTrash);
+test.each([true, false])('a delete takes only what its author meant (rules: %s)', async (hasRules) => {
+  const all = chosen();
   const found: string[] = [];
   for (let at = 0; at < all.length; at += GROUP_SIZE)
-    found.push(...(await playAll(all.slice(at, at + GROUP_SIZE), hasTrash, hasRules)));
+    found.push(...(await playAll(all.slice(at, at + GROUP_SIZE), hasRules)));
   expect(found).toEqual([]);
-});
-
-test('without a trash or rules, a stale delete takes a row that was moved out', async () => {
-  const found = await playAll([{ turns: [['move to new'], ['delete old']] }], false, false);
-  expect(found).toContain('A: move to new. B: delete old. task is lost');
 });
 
 test.each([true, false])('a move or an undo that meets a purge is listed (rules: %s)', async (hasRules) => {
@@ -227,34 +211,29 @@ test.each([true, false])('a move or an undo that meets a purge is listed (rules:
     { turns: [purge, ['delete task', 'undo']] },
     { turns: [['delete old', 'undo'], purge] },
   ];
-  expect(await playAll(group, true, hasRules)).toEqual([]);
+  expect(await playAll(group, hasRules)).toEqual([]);
 });
 
 test('a delete falls with the undo of a move that was made in the same commit', async () => {
-  expect(await playAll([{ turns: [['delete old'], ['move to own', 'undo', 'delete own']] }], false, true)).toEqual([]);
-});
-
-test('the law ignores a refused move if its author has since erased the moved row', async () => {
-  const story: Story = { turns: [['delete task'], ['move to own', 'delete own', 'delete old']] };
-  expect(await playAll([story], false, true)).toEqual([]);
+  expect(await playAll([{ turns: [['delete old'], ['move to own', 'undo', 'delete own']] }], true)).toEqual([]);
 });
 
 test.each<[string, Verb[]]>([
   ['once', ['move to new', 'delete new', 'undo', 'delete old']],
   ['twice', ['move to new', 'delete new', 'undo', 'delete new', 'undo', 'delete old']],
   ['after another delete', ['move to new', 'delete new', 'delete old', 'undo', 'undo', 'delete old']],
-])('a delete falls with the refused move of a row that was erased and brought back %s', async (_, verbs) => {
-  expect(await playAll([{ turns: [['delete new'], verbs] }], false, true)).toEqual([]);
+])('a delete falls with the refused move of a row that was deleted and brought back %s', async (_, verbs) => {
+  expect(await playAll([{ turns: [['delete new'], verbs] }], true)).toEqual([]);
 });
 
 test('a project stays if the move into it is refused, and its delete was undone', async () => {
-  expect(await playAll([{ turns: [['delete old'], ['move to new', 'delete new', 'undo']] }], false, true)).toEqual([]);
+  expect(await playAll([{ turns: [['delete old'], ['move to new', 'delete new', 'undo']] }], true)).toEqual([]);
 });
 
 test.each([true, false])('undoing a restore and its delete beats a concurrent delete (rules: %s)', async (hasRules) => {
   const restored = ['delete old', 'restore old'] as const;
   const group: Story[] = [{ turns: [restored, ['delete old']] }, { turns: [['delete old'], restored] }];
-  expect(await playAll(group, true, hasRules)).toEqual([]);
+  expect(await playAll(group, hasRules)).toEqual([]);
 });
 
 test("the undo of a delete is listed as unsaved while another user's project has its name", async () => {
@@ -264,5 +243,5 @@ test("the undo of a delete is listed as unsaved while another user's project has
       ['move to own', 'delete new'],
     ],
   };
-  expect(await playAll([story], false, true)).toEqual([]);
+  expect(await playAll([story], true)).toEqual([]);
 });

@@ -146,13 +146,8 @@ async function differencesIn(all: readonly Action[][], isPrompt: boolean, inTabs
   for (const store of users) {
     later(live(store.register('round')).subscribe((shown) => shown === round && wakes.get(store)?.()));
   }
-  const sync = async (from: number): Promise<void> => {
+  const sync = async (): Promise<void> => {
     await Promise.all(users.map((store) => store.synced()));
-    // Any collection may remove leftovers at any time. Here that is always before the next turn.
-    for (let n = from; n < from + GROUP_SIZE; n++) {
-      const row = member.map(`todos/${n}.`);
-      if (row.has('~edited') && !row.has('id')) void member.delete(`todos/${n}.`);
-    }
     const shown = users.map((store) => new Promise<void>((resolve) => wakes.set(store, resolve)));
     await Promise.all([member.register('round').set(++round), ...shown]);
     // The first `synced()` may have left a view loading, and that shows the round before its causes.
@@ -166,7 +161,7 @@ async function differencesIn(all: readonly Action[][], isPrompt: boolean, inTabs
       return play(users, story, id, isPrompt);
     });
     while (running.length > 0) {
-      await sync(from);
+      await sync();
       running = running.filter((each) => {
         const { done, value } = each.next();
         if (value !== undefined) differences.push(value);

@@ -74,8 +74,10 @@ describe.each([
     expect([history.redo()?.skipped, await texts()]).toEqual([[], ['', '']]);
     await history.undo();
     await (isOpen ? editor : edit(leaf, key)).type('c');
-    // A redo does not delete what was typed since.
+    // What was typed since is not erased. It stays, or goes to the trash with its row.
     await history.redo();
+    expect(collection(leaf, notes).get('n')).toBeUndefined();
+    await history.undo();
     expect([await texts(), collection(leaf, notes).get('n')?.title]).toEqual([['abc', 'abc'], 'Plan']);
   });
 
@@ -89,13 +91,15 @@ describe.each([
     expect(await texts()).toEqual(['ab', 'ab']);
   });
 
-  test('is skipped if somebody has begun it again', async () => {
+  test('keeps the text with which somebody has begun it again', async () => {
     const { member, leaf, history, texts } = await setUp();
     await remove(leaf);
     await leaf.synced();
     await edit(member, key).type('z');
     // `synced` covers only what the member has advertised.
     await until(() => read(leaf) === 'z');
-    expect([history.undo()?.skipped, await texts()]).toEqual([[key], ['z', 'z']]);
+    // A document that went with its row returns with it. One that was deleted by itself is skipped.
+    const [skipped, text] = key === 'notes/n' ? [[], expect.stringMatching(/^(zab|abz)$/)] : [[key], 'z'];
+    expect([history.undo()?.skipped, await texts()]).toEqual([skipped, [text, text]]);
   });
 });

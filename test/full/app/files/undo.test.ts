@@ -203,14 +203,10 @@ describe('a row that was deleted with its file, and brought back', () => {
     expect(await state()).toEqual([true, 'one']);
   });
 
-  test.each([
-    ['replaced the file', 'a/tasks/1/file', 'two'],
-    ['added a file', 'a/tasks/1/second', 'one'],
-  ])('stays whole in a redo, if somebody else has %s', async (_, key, contents) => {
+  test('goes again in a redo, which leaves the file that somebody else has uploaded in its place', async () => {
     const { history, attach, state } = await restoredRow();
-    await attach(key, TWO);
-    await history.redo();
-    expect(await state()).toEqual([true, contents]);
+    await attach('a/tasks/1/file', TWO);
+    expect([history.redo()?.skipped, await state()]).toEqual([['a/tasks/1/file'], [false, 'two']]);
   });
 });
 

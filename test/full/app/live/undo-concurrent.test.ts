@@ -101,7 +101,9 @@ describe.each(['a leaf', 'a follower tab'])('on %s', (device) => {
       await rowsOf(ann).delete('a');
     });
     await anns.undo();
-    await expectAll((store) => rowsOf(store).conflicts('a').get(), { title: ['Bob', 'Ann'] });
+    await expectAll((store) => rowsOf(store).conflicts('a').get(), {
+      title: when === 'earlier' ? ['Bob', 'Ann'] : ['Ann', 'Bob'],
+    });
   });
 
   test.each([{ tags: [] }, { due: undefined }])('a delete after the refused edit %o leaves nothing', async (patch) => {

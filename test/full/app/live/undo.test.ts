@@ -67,9 +67,11 @@ const WRITES: readonly ((store: Store) => unknown)[] = [
   (store) => collection(store, todos).delete('1'),
 ];
 
-/** The contents without the flag that marks edited rows, which an undo never turns off. */
+/** The contents without the fields that mark edited and restored rows, which an undo never reverts. */
 const snapshot = (store: Store): unknown =>
-  JSON.stringify(contents(store), (name, value: unknown) => (name === '~edited' ? undefined : value));
+  JSON.stringify(contents(store), (name, value: unknown) =>
+    name === '~edited' || name === '~trashed' ? undefined : value,
+  );
 
 describe.each([
   ['a store in Node', () => openStore(), false],
@@ -420,28 +422,72 @@ describe('rows', () => {
     expect([history.undo(), contents(a)]).toEqual([undefined, []]);
   });
 
-  test('a delete wins over a concurrent undo, whose leftovers are removed and not recorded', async () => {
-    const { a, history, sync, mine, theirs } = withRow();
+  test('a delete wins over a concurrent undo', () => {
+    const { history, sync, mine, theirs } = withRow();
     void mine.update('1', { title: 'milk' });
     sync();
     void theirs.delete('1');
     void history.undo();
     sync();
-    expect([mine.get('1'), mine.problems.get(), a.has('todos/1')]).toEqual([undefined, [], true]);
-    await eventually(() => expect(contents(a)).toEqual([]));
+    expect([mine.get('1'), mine.problems.get()]).toEqual([undefined, []]);
     expect([history.canUndo.get(), history.canRedo.get()]).toEqual([false, true]);
   });
 
-  test('a deleted row returns whole while another replica removes the leftovers of an edit', async () => {
-    const { b, history, sync, mine, theirs } = withRow();
+  test('a deleted row returns with the edit that met its delete', () => {
+    const { history, sync, mine, theirs } = withRow();
     void mine.delete('1');
     void theirs.update('1', { title: 'milk' });
     sync();
     void history.undo();
-    expect(theirs.get('1')).toBeUndefined();
-    await eventually(() => expect(contents(b)).toEqual([]));
     sync();
     expect([mine.get('1'), theirs.get('1')]).toEqual([1, 2].map(() => ({ ...tea, title: 'milk' })));
+  });
+
+  test('the edits before a delete can be undone after it, also beside a concurrent addition', () => {
+    const { history, sync, mine, theirs } = withRow();
+    void theirs.update('1', { votes: { add: 10 } });
+    sync();
+    void [mine.update('1', { title: 'milk', votes: { add: 1 } }), mine.delete('1')];
+    void theirs.update('1', { votes: { add: 10 } });
+    sync();
+    while (history.undo());
+    expect(mine.get('1')).toEqual({ ...tea, votes: 22 });
+  });
+
+  test('an edit can be undone after somebody has deleted and restored the row', () => {
+    const { history, sync, mine, theirs } = withRow();
+    void mine.update('1', { title: 'milk' });
+    for (const method of ['delete', 'restore'] as const) {
+      sync();
+      void theirs[method]('1');
+    }
+    sync();
+    expect([history.undo()?.skipped, mine.get('1')]).toEqual([[], tea]);
+  });
+
+  test('the undo of one of two concurrent deletes brings the row back', () => {
+    const { history, sync, mine, theirs } = withRow();
+    for (const rows of [mine, theirs]) void rows.delete('1');
+    sync();
+    expect([history.undo()?.skipped, mine.get('1')]).toEqual([[], tea]);
+  });
+
+  test("the undo of an insert leaves somebody's concurrent insert of that id", () => {
+    const { history, sync, mine, theirs } = withRow();
+    void mine.insert({ ...tea, id: '2' });
+    void theirs.insert({ id: '2', title: 'milk' });
+    void history.undo();
+    sync();
+    expect(mine.get('2')).toEqual({ id: '2', title: 'milk', done: false, votes: 0, tags: [] });
+  });
+
+  test('the undo of a redone insert keeps a row that somebody has changed since', () => {
+    const { history, sync, mine, theirs } = withRow();
+    void [mine.insert({ ...tea, id: '2' }), history.undo(), history.redo()];
+    sync();
+    void theirs.update('2', { title: 'milk' });
+    sync();
+    expect([history.undo(), mine.get('2')?.title]).toEqual([undefined, 'milk']);
   });
 
   test('a row that somebody has inserted again is not mixed with the deleted one', () => {

@@ -1,15 +1,13 @@
 /** Random writes, undos, redos and syncs on three replicas. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { isPresent, removalsUnder } from '../../../../crdts/handles/host.ts';
-import { keyPrefix, typeOf } from '../../../../crdts/encoding/path.ts';
+import { isPresent } from '../../../../crdts/handles/host.ts';
+import { typeOf } from '../../../../crdts/encoding/path.ts';
 import { liveEntries } from '../../../../crdts/records/record.ts';
 import { byPrecedence } from '../../../../crdts/types/register.ts';
 import { collection, counter, defineCollection, field, set } from '../../../../src/app/collections/index.ts';
 import { undoHistory } from '../../../../src/app/live/index.ts';
 import { hostOf } from '../../../../crdts/handles/host-owner.ts';
-import { sourceOf } from '../../../../src/app/live/source.ts';
-import { unrecorded } from '../../../../src/app/live/unrecorded.ts';
 import { runs } from '../../../support/effort.ts';
 import { type ManualStore, manualStore, syncAll } from '../../../support/features/manual-stores.ts';
 
@@ -60,7 +58,7 @@ const action = (write: fc.Arbitrary<Write>) =>
     who: fc.nat(2),
     what: fc.oneof(
       { weight: 4, arbitrary: write },
-      { weight: 5, arbitrary: fc.constantFrom('undo', 'undo', 'undo', 'redo', 'pull', 'sync', 'sync', 'clean') },
+      { weight: 5, arbitrary: fc.constantFrom('undo', 'undo', 'undo', 'redo', 'pull', 'sync', 'sync') },
     ),
   });
 
@@ -77,26 +75,17 @@ const shown = (store: ManualStore): unknown => ({
 function foreignValues(store: ManualStore, number: number): Map<string, unknown> {
   const values = new Map<string, unknown>();
   for (const [path, entries] of hostOf(store).scan('', '\xff')) {
-    if (typeOf(path) === 'counter' || path.includes('~edited') || !isPresent(path, entries, 0)) continue;
+    if (typeOf(path) === 'counter' || /~edited|~trashed/.test(path) || !isPresent(path, entries, 0)) continue;
     const [winner] = liveEntries(entries, 0).toSorted(byPrecedence);
     if (number === 0 || winner?.actor.charCodeAt(0) !== number) values.set(path, [...(winner?.body ?? [])]);
   }
   return values;
 }
 
-/** Does at once what a collection does in a later turn. */
-function removeLeftovers(store: ManualStore): void {
-  for (const key of IDS.map((id) => `todos/${id}`)) {
-    if (store.map(key).has('id') || !store.map(key).has('~edited')) continue;
-    const host = hostOf(store);
-    void unrecorded(sourceOf(store), () => host.write(removalsUnder(host, keyPrefix(key))));
-  }
-}
-
 test('alone, undo and redo pass through every earlier state and leave no key behind', () => {
   const step = (write: fc.Arbitrary<Write>) =>
     fc.oneof(
-      { weight: 1, arbitrary: fc.array(write, { minLength: 1, maxLength: 2 }) },
+      { weight: 1, arbitrary: fc.array(write, { minLength: 1, maxLength: 3 }) },
       fc.constantFrom('undo', 'redo'),
     );
   fc.assert(
@@ -141,7 +130,6 @@ test("among three replicas, undo and redo keep others' values, and rows stay who
         const existed = IDS.filter((id) => rows.get(id) !== undefined);
         if (what === 'sync') syncAll(...stores);
         else if (what === 'pull') store.pull(stores[(who + 1) % 3] as ManualStore);
-        else if (what === 'clean') removeLeftovers(store);
         else if (typeof what !== 'string') WRITES[what.name]?.(store, what.pick, ++value);
         else {
           const theirs = foreignValues(store, number);

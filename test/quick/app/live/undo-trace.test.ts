@@ -32,7 +32,7 @@ function traceOf(type: 'counter' | 'register', states: Entry[][], refused: numbe
     read: () => EMPTY_RECORD,
   });
   const changes = states.slice(1).map((after, i) => {
-    const info = { number: i + 1, write: undefined, dependsOn: [], isReversal: false, isRefused: false };
+    const info = { number: i + 1, write: undefined, dependsOn: [], isRefused: false };
     return trace.add(info, states[i] as Entry[], after, 0);
   });
   for (const change of changes.filter(({ info }) => refused.includes(info.number))) {
