@@ -36,7 +36,14 @@ class ManualReplica extends Replica {
     };
     const write = (edits: readonly Edit[]): Write => this.#context.aroundWrite(edits, () => (apply(edits), DONE));
     const removeUnder = (prefix: Path): Write => write(removalsUnder(host, prefix));
-    Object.assign(host, { shared: new SharedContext(this.#context), entries, scan, write, removeUnder });
+    Object.assign(host, {
+      shared: new SharedContext(this.#context),
+      entries,
+      scan,
+      write,
+      removeUnder,
+      batch: this.batch.bind(this),
+    });
     this.#context.space = this;
     this.#replaceRecords();
     onTestFinished(() => this.#context.showEmpty());

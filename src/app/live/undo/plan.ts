@@ -386,6 +386,7 @@ export class Plan {
       const isEarlier = (entry: Entry): boolean => row.earlier.some((each) => isDotOf(each, entry));
       const later = entries.filter((entry) => entry.kind !== 'live' || !isEarlier(entry));
       if (later.length < entries.length && ofKind(later, 'live').length === 0) return true;
+      if (change === id) return ofKind(later, 'live').every((entry) => id.trace.showsValueOf(id, [entry]));
       // `change` may be undefined, which must not select that of an earlier row.
       return change === undefined ? ofKind(later, 'live').every(isDefault) : this.#isUnchanged(path, change, later);
     };
@@ -415,7 +416,13 @@ export class Plan {
     const host = this.#source.access;
     const all = coverIn(host, keyOf(row))?.deletions ?? [];
     const ids = ofKind(storedOf(host.entries(row.path + ID_SUFFIX)), 'live');
-    const own = all.find(({ id, parent }) => id === row.id && parent === undefined);
+    // 1. Ann deletes a task, and restores it from the trash.
+    // 2. She undoes the restore, which deletes the task anew.
+    // 3. The undo of her first delete has to remove that new mark.
+    const isSuccessor = ({ id }: Deletion): boolean =>
+      row.insert === undefined && this.#stacks.hasDeleted(row.path, id);
+    const roots = all.filter(({ parent }) => parent === undefined);
+    const own = roots.find(({ id }) => id === row.id) ?? roots.findLast(isSuccessor);
     const idsOf = ({ seen }: Deletion): Entry[] => ids.filter(({ actor, n }) => seen.has(actor, n));
     const listed = own ? idsOf(own) : [];
     // A delete also lists the ids of other deleted rows, which are not to return. The undo of an insert does not.

@@ -85,6 +85,12 @@ export class Stacks {
     return [...infos].flatMap(({ write }) => write?.currentDots.at(-1) ?? []);
   }
 
+  /** Whether a step on the stacks has deleted the row with this delete, other than as the undo of its insert. */
+  hasDeleted(map: Path, id: string): boolean {
+    const rows = [...this.done, ...this.undone].flatMap(unrefused).flatMap((batch) => batch.rows);
+    return rows.some((row) => row.type === 'deleted' && row.path === map && row.id === id && row.insert === undefined);
+  }
+
   /** Records a batch that is no undo or redo. With `mayJoin`, it joins the last step if it continues typing. */
   add(batch: Batch, mayJoin: boolean): void {
     const group = mayJoin && hasEffect(batch) ? this.done.at(-1) : undefined;

@@ -21,7 +21,14 @@
 import type { Dots } from '../../../../crdts/causality/clock.ts';
 import type { Actor, Dot } from '../../../../crdts/causality/dot.ts';
 import { type Path, typeOf } from '../../../../crdts/encoding/path.ts';
-import { type Entry, liveEntries, ofKind, type StoredRecord, TOMBSTONE } from '../../../../crdts/records/record.ts';
+import {
+  type Entry,
+  liveEntries,
+  NO_BYTES,
+  ofKind,
+  type StoredRecord,
+  TOMBSTONE,
+} from '../../../../crdts/records/record.ts';
 import { storedOf } from '../../../../crdts/deletes/cover.ts';
 import { DEFAULT, isEntered, rankOf, appliedTime } from '../../../../crdts/causality/timestamp.ts';
 import {
@@ -58,6 +65,8 @@ export interface Change {
   readonly info: BatchInfo;
   /** The entries that the batch found. */
   readonly seen: readonly TracedEntry[];
+  /** The dots that deletes covered after it. A restore shows those again, which is no write of another. */
+  readonly covered: readonly TracedEntry[];
   /** The entries that it added. */
   readonly made: readonly TracedEntry[];
   /**
@@ -141,13 +150,26 @@ export abstract class Trace {
     // 2. Ann writes 2, and undoes that. This restores both values, under dots of her own.
     // 3. An undo of her first write would now remove Bob's 5 as well.
     if (!this.isIntact(found, nowMs) || !this.foreign(found, nowMs).every(isDefault)) this.overtake();
+    return this.#append(info, found, left, refused);
+  }
+
+  /** Like `add`, for a row that the batch has inserted or brought back. The earlier changes may be of another row with its id. */
+  addOfNewRow(info: BatchInfo, found: readonly Entry[], left: readonly Entry[], nowMs: number): Change {
+    const last = this.changes.at(-1);
+    const isNew = (entry: Entry): boolean => !isDefault(entry) && !last?.covered.some((each) => isDotOf(each, entry));
+    if (last?.info !== info && this.foreign(found, nowMs).some(isNew)) this.overtake();
+    return Object.assign(this.#append(info, found, left), { isOfNewRow: true as const });
+  }
+
+  #append(info: BatchInfo, found: readonly Entry[], left: readonly Entry[], refused?: Dots): Change {
     const [seen, after] = [found.map(copyOf), left.map(copyOf)];
     const made = after.filter((entry) => !isAmong(seen, entry));
     const [from, total] = isCounter(this.path) ? [counterValue(seen), counterValue(after)] : [0n, 0n];
     const inherited = ofKind(seen, 'live').filter(
       (entry) => !isSummary(entry) && !refused?.has(entry.actor, entry.n) && !this.isOwn(entry),
     );
-    const past = { seen, inherited, overtakenUpTo: this.overtakenUpTo };
+    const covered = storedOf(left).flatMap((entry) => (isAmong(left, entry) ? [] : { ...entry, body: NO_BYTES }));
+    const past = { seen, covered, inherited, overtakenUpTo: this.overtakenUpTo };
     const change = { trace: this, info, ...past, made, before: seen, after, amount: total - from, total };
     this.changes.push(change);
     if (this.#forgotten !== undefined) this.forget(this.#forgotten);
@@ -260,9 +282,11 @@ class ValueTrace extends Trace {
   }
 
   observe(entries: readonly Entry[], nowMs: number): void {
-    const count = this.foreign(entries, nowMs).length;
+    const foreign = this.foreign(entries, nowMs);
     // A foreign value beside an own one is only concurrent with it, and overtakes nothing.
-    if (count > 0 && count === liveEntries(entries, nowMs).length && !this.#isCovered(entries)) this.overtake();
+    if (foreign.length < liveEntries(entries, nowMs).length || this.#isCovered(entries)) return;
+    const covered = this.changes.at(-1)?.covered ?? [];
+    if (foreign.some((entry) => !covered.some((each) => isDotOf(each, entry)))) this.overtake();
   }
 
   protected isIntact(entries: readonly Entry[], nowMs: number, reverted?: Change): boolean {

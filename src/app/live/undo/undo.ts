@@ -65,7 +65,7 @@ import {
   unrefused,
 } from './step.ts';
 import { stockChangesIn } from './stocks.ts';
-import { type Change, isCounter, isSameDot, type TracedEntry } from './trace.ts';
+import { isCounter, isSameDot, type Trace, type TracedEntry } from './trace.ts';
 import { isBookkeeping, keysUnder, presentUnder, unitsOf } from './units.ts';
 import { isUnrecorded, unrecorded } from '../unrecorded.ts';
 import { SLICE_RECORDS } from '../../../../crdts/handles/host.ts';
@@ -365,19 +365,18 @@ export class UndoHistory extends Opaque {
     const nowMs = this.#host.nowMs();
     const undeleted = new Undeleted(this.#host, others.rows);
     const units = unitsOf(this.#source, undeleted, records);
-    const changeAt = (path: Path, before: readonly Entry[] | undefined, after: readonly Entry[]): Change =>
-      this.#stacks
-        .traceAt(path, { isMember: this.#isMember, read: this.#read })
-        .add(info, this.#allNoted(before ?? after), this.#allNoted(after), nowMs, this.#appliedRefusals);
+    const traceAt = (path: Path): Trace => this.#stacks.traceAt(path, { isMember: this.#isMember, read: this.#read });
     // An anchor (units.ts) gets a change even if it was not written. Its trace then notices if somebody else replaces
     // the row or moves the new item.
     const reliedOn = [
       ...units.flatMap(({ isRow, existedBefore, anchor }) => (isRow || !existedBefore ? anchor : [])),
       ...others.rows.flatMap(({ type, path }) => (type === 'inserted' ? [] : path + ID_SUFFIX)),
     ];
-    const changes = Array.from(new Set([...records.keys(), ...reliedOn]), (path) =>
-      changeAt(path, records.get(path), undeleted.entries(path)),
-    );
+    const changes = Array.from(new Set([...records.keys(), ...reliedOn]), (path) => {
+      const after = this.#allNoted(undeleted.entries(path));
+      const before = records.has(path) ? this.#allNoted(records.get(path)!) : after;
+      return traceAt(path).add(info, before, after, nowMs, this.#appliedRefusals);
+    });
     // The traces of a new row tell its undo whether others have changed it.
     const newRows = new Map<Path, NewRow>();
     for (const row of others.rows) {
@@ -385,8 +384,9 @@ export class UndoHistory extends Opaque {
       const shown = recordsOf(row, this.#host, undeleted);
       for (const path of [...presentUnder(shown, row.path, nowMs)]) {
         if (isCounter(path) || documentsAt(path) !== null || isBookkeeping(this.#source, path)) continue;
-        const before = reverting === null ? touched.get(path) : undefined;
-        changes.push(Object.assign(changeAt(path, before, shown.entries(path)), { isOfNewRow: true as const }));
+        const after = this.#allNoted(shown.entries(path));
+        const before = reverting === null && touched.has(path) ? this.#allNoted(touched.get(path)!) : after;
+        changes.push(traceAt(path).addOfNewRow(info, before, after, nowMs));
       }
       const pathsUnder = new Set(presentUnder(shown, keysUnder(row.path), nowMs, touched));
       newRows.set(row.path, { amounts: amountsIn(shown, row.path), pathsUnder });
@@ -400,7 +400,7 @@ export class UndoHistory extends Opaque {
 
   /** Keeps the reference to the covered dots. */
   #allNoted(entries: readonly Entry[]): readonly TracedEntry[] {
-    return Object.assign(entries.map(this.#noted), { stored: storedOf(entries) });
+    return Object.assign(entries.map(this.#noted), { stored: storedOf(entries).map(this.#noted) });
   }
 
   /**
