@@ -168,7 +168,10 @@ export class Draft {
     const cover = this.#coverAt(edit.path);
     const { path, decide, origin } = cover?.spare(edit) ?? edit;
     const before = this.#stored(path);
-    const decision = readStored(path, () => decide(before, dot));
+    // The undo of an addition may get a chain of its own (crdts/records/origin.ts), so a later delete must see both dots.
+    const apart = typeof origin === 'object' && 'cancelled' in origin ? before : undefined;
+    const decided = readStored(path, () => decide(apart ? [] : before, dot));
+    const decision = decided && apart ? { ...decided, keep: apart } : decided;
     // A hidden record has expired with its key, and reads as empty (crdts/records/hidden.ts). A removal finds no dot in
     // it, but will remove the stored ones.
     if (decision === null && !isHidden(before)) return;
@@ -201,5 +204,5 @@ function tooLarge(): HearsayError {
 
 function draftTime(origin: Edit['origin']): number {
   if (origin === 'default') return defaultTime(LATEST);
-  return origin !== undefined && 'time' in origin ? restoredTime(origin.time) : LATEST;
+  return origin === undefined ? LATEST : restoredTime('time' in origin ? origin.time : LATEST);
 }

@@ -27,13 +27,13 @@ import { storedOf } from '../../../../crdts/deletes/cover.ts';
 import { type Deletion, isRestorable } from '../../../../crdts/deletes/mark.ts';
 import { removalOf } from '../../../../crdts/handles/host.ts';
 import { AT, ITEM, TO } from '../../../../crdts/lists/list-fields.ts';
-import { fieldPrefix, nameAt, type Path, typeOf } from '../../../../crdts/encoding/path.ts';
+import { fieldPrefix, keyPrefixOf, nameAt, type Path, typeOf } from '../../../../crdts/encoding/path.ts';
 import { isPosition } from '../../../../crdts/lists/positions.ts';
-import { type Entry, ofKind } from '../../../../crdts/records/record.ts';
+import { type Entry, hasLiveEntry, ofKind } from '../../../../crdts/records/record.ts';
 import type { Edit } from '../../../../crdts/records/records.ts';
 import { restoreCounter, restoreRival, restoreValue, takeBack } from '../../../../crdts/records/restore.ts';
 import { EDITED_SUFFIX, ID_SUFFIX, isTrashMark, TRASHED_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
-import { coverIn } from '../../../core/schema/deleting.ts';
+import { coverIn, deletionsHiding } from '../../../core/schema/deleting.ts';
 import { isEntered } from '../../../../crdts/causality/timestamp.ts';
 import { addToCounter, counterValue, isSummary } from '../../../../crdts/types/counter.ts';
 import { decodeValue, registerValue, rivals, writeTombstone } from '../../../../crdts/types/register.ts';
@@ -55,6 +55,7 @@ import {
   recordsOf,
   type RowChange,
   Undeleted,
+  withoutEarlier,
 } from './rows.ts';
 import type { Stacks } from './stacks.ts';
 import {
@@ -69,7 +70,7 @@ import {
   visible,
 } from './step.ts';
 import { reversalOf, revertedIn, type StockChange } from './stocks.ts';
-import { type Change, isCounter, isDefault, isDotOf, isReset, type TracedEntry, withStoredTime } from './trace.ts';
+import { type Change, isCounter, isDefault, isReset, type TracedEntry, withStoredTime } from './trace.ts';
 import { exists, fieldsOf, isBookkeeping, keysUnder, moveAt, positionOf, presentUnder, type Unit } from './units.ts';
 
 /** What reverting does to one record. `value` is undefined if the record will be absent. */
@@ -331,9 +332,9 @@ export class Plan {
    */
   #planUnit(unit: Unit): boolean {
     const { isRow, anchor, prefix, existedBefore, existedAfter } = unit;
+    if (isRow && existedAfter) return this.#isSameRow(prefix) || this.#isMissingByRefusal(prefix);
     // Without its id afterwards, the row was erased through its map, and not deleted.
-    if (isRow)
-      return existedAfter ? this.#isSameRow(prefix) : this.#outcomes.has(anchor) && !isShown(this.#records, prefix);
+    if (isRow) return this.#outcomes.has(anchor) && !isShown(this.#records, prefix);
     return !existedAfter || (this.#exists(prefix) && (existedBefore || this.#planRemoval(unit)));
   }
 
@@ -341,6 +342,21 @@ export class Plan {
   #isSameRow(map: Path): boolean {
     const id = this.#changes.get(map + ID_SUFFIX);
     return id?.trace.showsValueOf(id, this.#entries(map + ID_SUFFIX)) === true;
+  }
+
+  /**
+   * Whether the step has edited a row that a refusal has taken away. Its values are reverted all the same:
+   *
+   * 1. Offline, Ann deletes a task, undoes that, and edits the title.
+   * 2. A member refuses the undo. The task is deleted again, and the title is a late edit of it.
+   * 3. If the undo of the edit were skipped, the next undo would restore the task with that title.
+   */
+  #isMissingByRefusal(map: Path): boolean {
+    const deletions = deletionsHiding(this.#source.access, keyPrefixOf(map));
+    const isInsertRefused = !hasLiveEntry(this.#changes.get(map + ID_SUFFIX)!.after, 0);
+    return (
+      !isShown(this.#records, map) && (isInsertRefused || deletions.some(({ id }) => this.#stacks.hasDeleted(map, id)))
+    );
   }
 
   /** Plans to remove an item that the step created. Returns false if others have changed it. */
@@ -370,7 +386,8 @@ export class Plan {
    * 3. If Ann's undo removed the task, Bob's file would be left without one.
    */
   #isAsInserted(row: Inserted, { amounts, pathsUnder }: NewRow, step: Step): boolean {
-    const records = recordsOf(row, this.#source.access, this.#records);
+    // The refusal of a delete shows the earlier row again. The undo leaves that, and hides only the insert.
+    const records = withoutEarlier(row, recordsOf(row, this.#source.access, this.#records));
     const id = this.#newChanges.get(row.path + ID_SUFFIX);
     if (!id?.trace.showsValueOf(id, records.entries(row.path + ID_SUFFIX))) return false;
     // A 0.6.0 device has put the row in its trash.
@@ -381,14 +398,10 @@ export class Plan {
     const isUnchanged = (path: Path): boolean => {
       const change = this.#newChanges.get(path);
       if (isCounter(path) || isBookkeeping(this.#source, path) || (change === undefined && now.has(path))) return true;
-      // The refusal of a delete shows the earlier row again. The undo leaves that, and hides only the insert.
       const entries = records.entries(path);
-      const isEarlier = (entry: Entry): boolean => row.earlier.some((each) => isDotOf(each, entry));
-      const later = entries.filter((entry) => entry.kind !== 'live' || !isEarlier(entry));
-      if (later.length < entries.length && ofKind(later, 'live').length === 0) return true;
-      if (change === id) return ofKind(later, 'live').every((entry) => id.trace.showsValueOf(id, [entry]));
+      if (change === id) return ofKind(entries, 'live').every((entry) => id.trace.showsValueOf(id, [entry]));
       // `change` may be undefined, which must not select that of an earlier row.
-      return change === undefined ? ofKind(later, 'live').every(isDefault) : this.#isUnchanged(path, change, later);
+      return change === undefined ? ofKind(entries, 'live').every(isDefault) : this.#isUnchanged(path, change, entries);
     };
     const written = [...this.#stacks.tracesOf(nameAt(row.path, 0))]
       .map(({ path }) => path)

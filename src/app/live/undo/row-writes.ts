@@ -24,8 +24,7 @@ import { newId } from '../../../platform/system/row-ids.ts';
 import type { Write } from '../../../runtime/node/write.ts';
 import { deleterAt } from '../row-keys.ts';
 import type { Source } from '../source.ts';
-import { type Deleted, type Inserted, isShown, keyOf, type RowChange } from './rows.ts';
-import { isDotOf } from './trace.ts';
+import { type Deleted, type Inserted, isShown, keyOf, type RowChange, withoutEarlier } from './rows.ts';
 
 /** What an undo does to rows. */
 export interface RowReversals {
@@ -75,8 +74,7 @@ export function writeWithRows(
   const write = host.batch(() => {
     for (const [row, shown] of hides) {
       const { records, retentionMs } = deleterOf(row.path)!;
-      const own = (path: Path): Entry[] =>
-        shown.entries(path).filter((entry) => !row.earlier.some((each) => isDotOf(each, entry)));
+      const own = withoutEarlier(row, shown).entries;
       const stamp = { kind: 'open', id: newId(), atMs: Math.floor(host.nowMs()), retentionMs } as const;
       add(editsOfMarking(seeing(records, own), keyOf(row), stamp));
       done.push({ type: 'deleted', path: row.path, id: stamp.id, insert: row });
@@ -111,7 +109,7 @@ export const dependingOn = (edits: readonly Edit[], dots: readonly Dot[]): Edit[
 const idOf = (path: Path): string => nameAt(path, 0).split('/').at(-1)!;
 
 /** Returns records in which a new mark finds only the dots that `select` returns. */
-const seeing = (records: DeleteSource, select: (path: Path, entries: readonly Entry[]) => Entry[]): DeleteSource => ({
+const seeing = (records: DeleteSource, select: (path: Path, entries: readonly Entry[]) => readonly Entry[]): DeleteSource => ({
   ...records,
   *scan(start, end, reverse) {
     for (const [path, entries] of records.scan(start, end, reverse)) yield [path, select(path, entries)];

@@ -9,11 +9,12 @@
  *
  * A batch may also have edited a row before it deleted it. So its other changes are read through `Undeleted`.
  */
+import { isProvisional } from '../../../../crdts/causality/provisional.ts';
 import { Cover, storedOf } from '../../../../crdts/deletes/cover.ts';
 import type { ReadableRecords } from '../../../../crdts/deletes/covered-records.ts';
 import { deletionsIn } from '../../../../crdts/deletes/mark.ts';
 import { isMarkPath } from '../../../../crdts/deletes/mark-path.ts';
-import { endOfPrefix, keyPrefixOf, type Path, TYPE_BYTES } from '../../../../crdts/encoding/path.ts';
+import { endOfPrefix, keyPrefixOf, nameAt, type Path, TYPE_BYTES } from '../../../../crdts/encoding/path.ts';
 import { isPresent } from '../../../../crdts/handles/host.ts';
 import { type Entry, hasLiveEntry, NO_BYTES, ofKind } from '../../../../crdts/records/record.ts';
 import { ID_SUFFIX, isTrashMark, TRASHED_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
@@ -23,7 +24,8 @@ import { registerValue } from '../../../../crdts/types/register.ts';
 import { coverIn } from '../../../core/schema/deleting.ts';
 import { rowAt } from '../row-keys.ts';
 import type { Source } from '../source.ts';
-import { isCounter, isSameDot, type TracedEntry } from './trace.ts';
+import type { Stacks } from './stacks.ts';
+import { isCounter, isDotOf, isSameDot, type TracedEntry, withStoredTime } from './trace.ts';
 
 type Records = ReadonlyMap<Path, readonly Entry[]>;
 
@@ -34,7 +36,7 @@ export type RowChange = Inserted | Deleted | { readonly type: 'restored'; readon
 export interface Inserted {
   readonly type: 'inserted';
   readonly path: Path;
-  /** The dots that the key had before: those of deleted rows with this id, and of late edits to them. */
+  /** The dots of earlier rows with this id, and of late edits to them. That includes those which a refusal may bring back. */
   readonly earlier: readonly TracedEntry[];
 }
 
@@ -113,6 +115,20 @@ export class Undeleted implements ReadableRecords {
 export const recordsOf = ({ path }: Inserted, host: ReadableRecords, undeleted: Undeleted): ReadableRecords =>
   isShown(host, path) ? host : undeleted;
 
+/** Leaves out what is not the insert's: its `earlier` dots, and the compensating values of those (trace.ts). */
+export function withoutEarlier({ earlier }: Inserted, records: ReadableRecords): ReadableRecords {
+  const isEarlier = (entry: Entry): boolean =>
+    entry.kind === 'live' &&
+    earlier.some((each) => isDotOf(each, entry) || (!isProvisional(entry) && withStoredTime(each).time === entry.time));
+  const later = (entries: readonly Entry[]): Entry[] => entries.filter((entry) => !isEarlier(entry));
+  return {
+    entries: (path) => later(records.entries(path)),
+    *scan(start, end, reverse) {
+      for (const [path, entries] of records.scan(start, end, reverse)) yield [path, later(entries)];
+    },
+  };
+}
+
 /** Returns the values of a row's counters and stocks, by the path of the counter or of the stock's flag. */
 export function amountsIn(records: ReadableRecords, map: Path): Map<Path, bigint> {
   const amounts = new Map<Path, bigint>();
@@ -125,7 +141,12 @@ export function amountsIn(records: ReadableRecords, map: Path): Map<Path, bigint
 }
 
 /** Call right after a write that is no undo, with the records as they were before it. `noted` is applied to `earlier`. */
-export function rowChangesIn(source: Source, touched: Records, noted: (entry: Entry) => TracedEntry): RowChange[] {
+export function rowChangesIn(
+  source: Source,
+  stacks: Stacks,
+  touched: Records,
+  noted: (entry: Entry) => TracedEntry,
+): RowChange[] {
   const host = source.access;
   const rows: RowChange[] = [];
   /** The ids of the deletes that have marked more than their root. */
@@ -164,9 +185,12 @@ export function rowChangesIn(source: Source, touched: Records, noted: (entry: En
     const earlier = [...host.scan(map, endOfPrefix(map))].flatMap(([path, entries]) =>
       isMarkPath(path) ? [] : ofKind(storedOf(touched.get(path) ?? entries), 'live'),
     );
-    changes.push({ type: 'inserted', path: map, earlier: earlier.map((entry) => noted(withoutBody(entry))) });
+    const replaced = [...stacks.tracesOf(nameAt(map, 0))].flatMap((trace) =>
+      trace.changes.flatMap(({ seen }) => ofKind(seen, 'live')),
+    );
+    changes.push({ type: 'inserted', path: map, earlier: [...earlier.map(noted), ...replaced].map(withoutBody) });
   }
   return changes;
 }
 
-const withoutBody = (entry: Entry): Entry => ({ ...entry, body: NO_BYTES });
+const withoutBody = (entry: TracedEntry): TracedEntry => ({ ...entry, body: NO_BYTES });

@@ -51,7 +51,7 @@ import { type Source, sourceOf } from '../source.ts';
 import { type FileChange, UndoFiles } from './files.ts';
 import { Plan } from './plan.ts';
 import { dependingOn, writeWithRows } from './row-writes.ts';
-import { amountsIn, isShown, recordsOf, type RowChange, rowChangesIn, Undeleted } from './rows.ts';
+import { amountsIn, isShown, recordsOf, type RowChange, rowChangesIn, Undeleted, withoutEarlier } from './rows.ts';
 import { rowAt } from '../row-keys.ts';
 import { Stacks } from './stacks.ts';
 import {
@@ -278,7 +278,7 @@ export class UndoHistory extends Opaque {
       this.#applyRefusals(touched);
     }
     const host = this.#host;
-    const rows = this.#reverting?.rows ?? rowChangesIn(this.#source, touched, this.#noted);
+    const rows = this.#reverting?.rows ?? rowChangesIn(this.#source, this.#stacks, touched, this.#noted);
     const undeleted = new Undeleted(host, rows);
     const inserted = new Set(rows.flatMap(({ type, path }) => (type === 'inserted' ? path : [])));
     const isOfNewRow = (path: Path): boolean => {
@@ -292,10 +292,11 @@ export class UndoHistory extends Opaque {
       const map = rowAt(this.#source, path);
       return map !== undefined && !isShown(undeleted, map) && touched.get(map + ID_SUFFIX)?.every(isNotLive) === true;
     };
-    // What is left is what the batch has done to plain keys and to the rows that it found.
+    // What is left is what the batch has done to plain keys and to the rows that it found. An undo edits a row only while that is shown.
     const before = new Map<Path, readonly Entry[]>();
     for (const [path, entries] of touched)
-      if (!isMarkPath(path) && !isOfNewRow(path) && !isGone(path)) before.set(path, undeleted.earlier(path, entries));
+      if (!isMarkPath(path) && !isOfNewRow(path) && !isGone(path))
+        before.set(path, this.#reverting ? entries : undeleted.earlier(path, entries));
     // Documents and the ledgers of stocks are not restored record by record. They become `OtherChanges`.
     const isChanged = ([path, entries]: [Path, readonly Entry[]]): boolean =>
       path[0] !== SYSTEM &&
@@ -389,7 +390,7 @@ export class UndoHistory extends Opaque {
         changes.push(traceAt(path).addOfNewRow(info, before, after, nowMs));
       }
       const pathsUnder = new Set(presentUnder(shown, keysUnder(row.path), nowMs, touched));
-      newRows.set(row.path, { amounts: amountsIn(shown, row.path), pathsUnder });
+      newRows.set(row.path, { amounts: amountsIn(withoutEarlier(row, shown), row.path), pathsUnder });
     }
     return { info, changes, units, newRows, ...others };
   }
