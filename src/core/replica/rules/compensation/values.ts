@@ -196,9 +196,13 @@ export class ValueCompensations {
       const writer = theirCoverage.has(cause.actor, cause.n) ? writerOf(cause) : null;
       return writer !== null && latest.some((each) => writerOf(each) === writer && !isSameDot(each, cause));
     };
+    // But if Ann has deleted the row in between, "c" belongs to a new row and replaces nothing. A restore needs "a".
+    const isDeleted = ({ actor, n }: Dot): boolean =>
+      this.#engine.marks.coverAt(preJoinState.path)?.deletions.some(({ seen }) => seen.has(actor, n)) === true;
     return (entry, compensatingValue) => {
       const { original, causes = [] } = compensatingValue;
-      if (causes.some(hasWriterMovedOn)) return true;
+      const followed = causes.filter(hasWriterMovedOn);
+      if (followed.length > 0) return !followed.every(isDeleted);
       const later = latest.filter((each) => mayHaveReplaced(each, entry, compensatingValue));
       if (later.length === 0 || !theirCoverage.has(original.actor, original.n)) return false;
       if (names.has(nameOf(original))) return false;
