@@ -109,7 +109,10 @@ export const dependingOn = (edits: readonly Edit[], dots: readonly Dot[]): Edit[
 const idOf = (path: Path): string => nameAt(path, 0).split('/').at(-1)!;
 
 /** Returns records in which a new mark finds only the dots that `select` returns. */
-const seeing = (records: DeleteSource, select: (path: Path, entries: readonly Entry[]) => readonly Entry[]): DeleteSource => ({
+const seeing = (
+  records: DeleteSource,
+  select: (path: Path, entries: readonly Entry[]) => readonly Entry[],
+): DeleteSource => ({
   ...records,
   *scan(start, end, reverse) {
     for (const [path, entries] of records.scan(start, end, reverse)) yield [path, select(path, entries)];
