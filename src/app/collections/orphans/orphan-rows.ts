@@ -12,7 +12,8 @@
  * The last two stay because the row may hold other users' work, and shows again once somebody moves it. An insert also stays
  * for as long as its parent is an orphan itself.
  *
- * A row that only the trash of 0.6.0 hides is not listed.
+ * A row that only the trash of 0.6.0 hides is not listed. A member also lists no row whose parent has left no trace, because an
+ * import may write many children before their parents. A leaf does, because it may miss a purge's tombstones.
  */
 import { Clock, clockFrom, clockOf } from '../../../../crdts/causality/clock.ts';
 import { endOfPrefix, keyPrefix, type Path, TYPE_BYTES } from '../../../../crdts/encoding/path.ts';
@@ -22,8 +23,11 @@ import { ID, ID_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
 import { isEntered } from '../../../../crdts/causality/timestamp.ts';
 import { rivals } from '../../../../crdts/types/register.ts';
 import { idOf } from '../../../core/cluster/notices.ts';
+import { storedOf } from '../../../../crdts/deletes/cover.ts';
+import { MARK_SUFFIX } from '../../../../crdts/deletes/mark-path.ts';
+import { possibleMapAt } from '../../../core/schema/row-records.ts';
 import { RETENTION_MS } from '../../../core/schema/deleting.ts';
-import { hasId, isCascading, parentIdOf, suffixOfReference } from '../../../core/schema/row-state.ts';
+import { hasId, isCascading, isErased, parentIdOf, suffixOfReference } from '../../../core/schema/row-state.ts';
 import { newId } from '../../../platform/system/row-ids.ts';
 import type { Reference } from '../schema/definition.ts';
 import { editsOfDismissal, markBelow } from './dismissal.ts';
@@ -74,7 +78,7 @@ export class OrphanRows implements OrphanFinder {
     return isOrphanReason(reason) && key.startsWith(start) && !id.includes('/') ? id : undefined;
   }
 
-  find(id: string): Orphan | undefined {
+  find(id: string, wasFound: boolean): Orphan | undefined {
     const table = this.#table;
     const { source } = table.hub;
     const lost = this.#references.filter((reference) => {
@@ -84,6 +88,7 @@ export class OrphanRows implements OrphanFinder {
       );
     });
     if (lost.length === 0 || !table.exists(id)) return undefined;
+    if (!source.isLeaf && !wasFound && !this.#isBelowDelete(id)) return undefined;
     const map = table.pathOf(id);
     const winnerOf = (reference: Reference): Entry => rivals(source.entries(map + suffixOfReference(reference)), 0)[0]!;
     const ids = rivals(source.entries(map + ID_SUFFIX), 0).filter(this.#isOwn);
@@ -108,6 +113,20 @@ export class OrphanRows implements OrphanFinder {
         .filter(isListed)
         .reduce((a, b) => (b.time > a.time ? b : a));
     return { name: idOf(entry.time, entry), reason: HIDDEN_REASON, records: () => records };
+  }
+
+  /** Whether a row above this one has a mark or a tombstone, and so is not merely late. */
+  #isBelowDelete(id: string): boolean {
+    const { definition, hub } = this.#table;
+    const { records } = parentsOf(hub);
+    const hasTrace = (map: Path | undefined): boolean =>
+      map !== undefined &&
+      [map + ID_SUFFIX, map.slice(0, -1) + MARK_SUFFIX].some((path) => storedOf(records.entries(path)).length > 0);
+    return isErased(
+      { ...records, exists: (key) => records.exists(key) || !hasTrace(possibleMapAt(key)) },
+      definition,
+      id,
+    );
   }
 
   /** A value that a member has refused does not count, because the refusal has listed it already. */
