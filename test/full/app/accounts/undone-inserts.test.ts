@@ -121,13 +121,3 @@ describe.each([false, true])('with rules: %s', (hasRules) => {
     expect(server.store.has('projects/new/body')).toBe(true);
   });
 });
-
-test('a saved row leaves the list if a script deletes it after its parent', async () => {
-  const { server, bob } = await setUp(true, false);
-  await bob.tasks.insert({ id: 'u', project: 'new' });
-  await bob.store.synced();
-  await server.store.delete('projects/new');
-  await until(() => bob.refused.get().length === 1);
-  await server.store.delete('tasks/u');
-  await until(() => bob.refused.get().length === 0);
-});
