@@ -53,7 +53,6 @@ import type {
   RemoteRows,
   RowWritten,
 } from '../../../api/client/index.ts';
-import type { Outline } from '../../../api/types/outline.ts';
 import { addToGroup } from '../../../../crdts/ordered/groups.ts';
 import { isCascading } from '../../../core/schema/row-state.ts';
 
@@ -411,7 +410,7 @@ export class RemoteCollection<F extends Fields> extends Opaque {
 }
 
 /** Returns the collections that the delete of a row may change. Only the references that it follows are listed. */
-function outlineFrom(root: Definition): Outline {
+function outlineFrom(root: Definition): NonNullable<RowOperation['outline']> {
   const deleted = new Set([root]);
   const references = new Map<Definition, Reference[]>([[root, []]]);
   for (const parent of deleted)

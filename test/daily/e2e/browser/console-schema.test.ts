@@ -146,8 +146,8 @@ test.skipIf(!hasChromium)(
     await page.getByRole('link', { name: 'At home' }).click();
     await page.getByRole('heading', { name: 'projects/home' }).waitFor();
     await press('Delete');
-    await page.getByLabel('Also delete its tasks').check();
-    await press('Delete');
+    await page.getByText('This also deletes its tasks').waitFor();
+    await press('Move to trash');
     await poll(() => [...space.keys('')]).toEqual([]);
   },
   120_000,
@@ -183,7 +183,7 @@ test.skipIf(!hasChromium)('a form that is altered after a lost response does not
 test.skipIf(!hasChromium)(
   'an operator moves a row to the trash, restores it and purges it',
   async () => {
-    const notes = defineCollection('notes', { name: '' }, { trash: { retentionMs: 86_400_000 } });
+    const notes = defineCollection('notes', { name: '' });
     const store = await openNode({ validate: [schemaRule(notes)] });
     const rows = collection(store, notes);
     for (const id of ['a', 'b']) await rows.insert({ id, name: 'Garden' });
@@ -198,10 +198,7 @@ test.skipIf(!hasChromium)(
     await poll(() => rows.get('a')).toBeDefined();
 
     await rows.delete('a');
-    await page.goBack();
-    await poll(() => page.locator('tbody th').allInnerTexts()).toEqual([expect.stringContaining('in the trash'), 'b']);
-    expect(await page.locator('thead th').count()).toBe(2);
-    await open();
+    await page.getByText('in the trash', { exact: true }).waitFor();
     await press('Delete');
     await press('Purge');
     await poll(() => rows.trashed.get()).toEqual([]);

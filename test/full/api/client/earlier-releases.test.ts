@@ -81,6 +81,27 @@ describe.skipIf(!hasRelease(PREVIOUS)).each([
     expect.fail('The feed has ended.');
   });
 
+  test('a delete succeeds, also of an unknown collection, and can be undone unless the member is of 0.6.0', async () => {
+    const [library, { store, url, token }] = [await libraryOf(caller), await memberOf(member)];
+    const remote = new library.Client(url, { token });
+    const schema = schemaOf(library);
+    const [lists, tasks] = [library.collection(remote, schema.lists), library.collection(remote, schema.tasks)];
+    const notes = library.collection(remote, library.defineCollection('notes', {}, { documents: ['body'] }));
+    const kept = library.collection(remote, library.defineCollection('kept', {}, { trash: { retentionMs: 60_000 } }));
+    await lists.insert({ id: 'home' });
+    await tasks.insert({ id: 'tea', list: 'home' });
+    for (const rows of [notes, kept]) await rows.insert({ id: 'a' });
+    await remote.batch([...(await lists.toCascade('home')), ...(await notes.toCascade('a'))]);
+    await kept.delete('a');
+    expect([await lists.count(), store.has('tasks/tea'), await notes.count()]).toEqual([0, false, 0]);
+    expect(await kept.trashed()).toMatchObject([{ row: { id: 'a' } }]);
+    await kept.purge('a', caller === 'current' ? { force: true } : {});
+    expect(await kept.trashed()).toEqual([]);
+    if (member !== 'current') return;
+    await remote.batch([{ key: 'lists/home', type: 'row', op: 'restore' }]);
+    expect(await tasks.count()).toBe(1);
+  });
+
   test('the command writes, imports, lists and diagnoses', async () => {
     const { store, url, token } = await memberOf(member);
     const program = caller === 'current' ? undefined : buildRelease(caller).program;

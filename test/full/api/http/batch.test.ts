@@ -102,7 +102,7 @@ test('a batch has limits on its operations and on what they read', async () => {
   expect(store.counter('n').get()).toBe(2_000);
 });
 
-test('the edits that a deleted row keeps for a device count as read', async () => {
+test('the delete of a row that is gone keeps the edits that a device has yet to get back', async () => {
   const { store, client } = await node();
   const device = await openStore({ storage: 'memory', role: 'leaf', join: [String(store.address)] });
   await device.batch(() => {
@@ -113,7 +113,6 @@ test('the edits that a deleted row keeps for a device count as read', async () =
   const remove = collection(client, orders).toDelete('1');
   await client.batch([remove]);
   expect(store.map('orders/1').get('f0')).toBe(0);
-  await expect(client.batch(Array(1_000).fill(remove))).rejects.toThrow('records that the batch reads');
 });
 
 test('a token must cover every key, and a rule validates the batch as a whole', async () => {

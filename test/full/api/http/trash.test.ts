@@ -16,9 +16,9 @@ import {
   rowRules,
   unique,
 } from '../../../../src/app/collections/index.ts';
-import { afterEachTidy, openStore, QUICK, temporaryDir } from '../../../support/stores.ts';
+import { afterEachTidy, openStore, QUICK, temporaryDir, later } from '../../../support/stores.ts';
 import { accessOf } from '../../../../src/api/access/contract.ts';
-import { generateKey } from '../../../../src/index.ts';
+import { generateKey, openReadOnly } from '../../../../src/index.ts';
 import { collect } from '../../../support/collect.ts';
 
 afterEachTidy();
@@ -310,6 +310,18 @@ test('the trash is listed in pages, in both directions', async () => {
     const keys = pages.map(({ items }) => items.map(({ key }) => key).join());
     expect(reverse ? keys.toReversed() : keys).toEqual(['projects/a', 'projects/b']);
   }
+});
+
+test('the trash of a directory is listed without a running node', async () => {
+  const dir = temporaryDir();
+  const store = await openStore({ dir });
+  await collection(store, projects).insert({ id: 'a', name: 'Garden' });
+  await store.delete('projects/a');
+  await store.close();
+  const copy = await openReadOnly({ dir });
+  later(() => copy.close());
+  const client = new Client('http://directory', { fetch: (url, init) => copy.fetch(url, init) });
+  expect(await collection(client, projects).trashed()).toMatchObject([{ row: { name: 'Garden' } }]);
 });
 
 test('a row in the trash of 0.6.0 is listed, restored and purged', async () => {

@@ -121,7 +121,7 @@ describe.each(['rules', 'push'])('with a schema from %s', (source) => {
       ['POST', 'rows/tasks/b', { op: 'insert', edits: [] }, 'title', ruled],
       ['POST', 'resolve/tasks/a?field=status', { seen: [], value: 1 }, 'status', ruled],
       ['DELETE', 'keys/tasks/a?field=title', undefined, 'title', ruled],
-      ['DELETE', 'keys/tasks/a?field=id', undefined, 'id', 'InvalidRow'],
+      ['DELETE', 'keys/tasks/a?field=id', undefined, 'id', ruled],
     ];
     for (const [method, path, body, field, code] of cases) {
       const key = /\/([^?]+)/.exec(path)![1];
@@ -137,9 +137,7 @@ describe.each(['rules', 'push'])('with a schema from %s', (source) => {
     await rows.insert({ id: 'a', title: 'Tea' });
     await rows.delete('a');
     const answer = await put('tasks/a?type=map&merge=true', { title: 'Milk' });
-    expect(answer).toMatchObject(
-      source === 'rules' ? { code: 'WriteRefused' } : { warnings: [expect.stringContaining('tasks/a: id')] },
-    );
+    expect(answer).toMatchObject({ warnings: [expect.stringContaining('tasks/a: id')] });
     expect(rows.get('a')).toBeUndefined();
     await put('tasks/a?type=map&merge=true', { id: 'a', title: 'Rice' });
     expect(rows.get('a')?.title).toBe('Rice');
@@ -193,7 +191,7 @@ describe.each(['rules', 'push'])('with a schema from %s', (source) => {
     expect(store.has('comments/d')).toBe(false);
   });
 
-  test('a delete cascades only on request, also to the rows of its own batch', async () => {
+  test('a delete cascades, also to the rows of its own batch', async () => {
     const { store, client } = await member(source);
     await client.batch([
       row('people/ann', {}),
@@ -210,7 +208,7 @@ describe.each(['rules', 'push'])('with a schema from %s', (source) => {
     await client.key('tasks/z').delete();
     await client.batch([row('comments/b', { task: 'b' }), { key: 'tasks/a', op: 'delete', cascade: true }]);
     const { json } = await client.request<{ items: { key: string }[] }>('GET', '/v1/keys');
-    expect(json.items.map(({ key }) => key)).toEqual(['comments/z']);
+    expect(json.items.map(({ key }) => key)).toEqual([]);
     expect(await client.key('tasks/a').delete({ cascade: true })).toMatchObject({ dots: [] });
     await expect(client.key('other/a').delete({ cascade: true })).rejects.toMatchObject({ code: 'InvalidRequest' });
   });
@@ -230,7 +228,7 @@ test('a script builds a row field by field, and another version of the app keeps
   expect(rows.get('a')).toMatchObject({ title: 'Tea', votes: 3, tags: ['x'] });
 });
 
-test('lookups cover a large collection and later writes, and a cascade beyond one batch deletes nothing', async () => {
+test('lookups cover a large collection and later writes, and a cascade finds its children in them', async () => {
   const { store, client, put } = await member('none');
   await collection(store, tasks).insert({ id: 'a', title: 'Tea' });
   for (let i = 0; i < 3_500; i++) {
@@ -243,8 +241,8 @@ test('lookups cover a large collection and later writes, and a cascade beyond on
   await collection(store, people).update('p999', { email: 'new@b' });
   const taken = client.batch([row('people/x', { email: '999@b' }), row('people/y', { email: 'new@b' })]);
   await expect(taken).rejects.toMatchObject({ code: 'InvalidRow', facts: { key: 'people/y', operation: 1 } });
-  await expect(client.key('tasks/a').delete({ cascade: true })).rejects.toMatchObject({ code: 'BatchTooLarge' });
-  expect(store.has('tasks/a')).toBe(true);
+  await client.key('tasks/a').delete({ cascade: true });
+  expect([...store.keys('comments/')]).toEqual([]);
 });
 
 test("a cascade stays within the caller's prefixes", async () => {
@@ -257,10 +255,7 @@ test("a cascade stays within the caller's prefixes", async () => {
     clientOf(store, issueToken(key, { user: 'ann', ...rights }))
       .key('tasks/a')
       .delete({ cascade: true });
-  await expect(remove({ read: ['comments/'], write: ['tasks/'] })).rejects.toMatchObject({
-    code: 'NotPermitted',
-  });
-  await remove({ write: ['tasks/'] });
+  await remove({ read: ['comments/'], write: ['tasks/'] });
   expect([store.has('tasks/a'), store.has('comments/c')]).toEqual([false, true]);
 });
 
@@ -299,7 +294,7 @@ test('without a schema, a batch guesses once, and learns from its own first row'
   expect([store.map('items/999').field('sold').counter().get(), store.map('items/99').get('grams')]).toEqual([1, 100]);
 });
 
-test('commands write by the schema, and say what a delete leaves', { timeout: 60_000 }, async () => {
+test('commands write by the schema, and say that a row is in the trash', { timeout: 60_000 }, async () => {
   const { store, client, rows } = await member('rules');
   const hearsay = (line: string) => run([...line.split(' '), '--url', `http://127.0.0.1:${store.port}`]);
   await client.batch(
@@ -312,7 +307,7 @@ test('commands write by the schema, and say what a delete leaves', { timeout: 60
     code: 1,
     err: expect.stringContaining('"tasks/a": status'),
   });
-  expect((await hearsay('del tasks/a')).err).toContain('may refer to "tasks/a"');
-  expect(await hearsay('del tasks/b --cascade')).toMatchObject({ code: 0, err: '' });
-  expect([store.has('comments/a'), store.has('comments/b')]).toEqual([true, false]);
+  expect((await hearsay('del tasks/a')).err).toContain('"tasks/a" is in the trash');
+  expect(await hearsay('del tasks/b --cascade')).toMatchObject({ code: 0 });
+  expect([store.has('comments/a'), store.has('comments/b')]).toEqual([false, false]);
 });

@@ -149,3 +149,16 @@ test.each([{}, { validate: () => true }])('DEL counts a key that exceeds a batch
   for (const prefix of ['x', 'y']) await redis.ask('SADD big', ...names(prefix, 5_500));
   expect(await redis.all('MSET a 1 z 1', 'DEL a big z', 'DBSIZE')).toEqual(['+OK', 3, 0]);
 });
+
+test('a deleted row is absent for every command, and returns with its restore', async () => {
+  const store = await openStore({ storage: 'memory', ...WITH_REDIS });
+  const rows = collection(store, defineCollection('notes', { text: '' }));
+  for (const id of names('', 20)) await rows.insert({ id, text: 'Tea' });
+  const redis = respOf(store);
+  const read = () => redis.all('EXISTS notes/10007', 'TYPE notes/10007', 'HGET notes/10007 text', 'KEYS *', 'DBSIZE');
+  await read();
+  for (const id of names('', 20)) await rows.delete(id);
+  expect(await read()).toEqual([0, '+none', null, [], 0]);
+  await rows.restore('10007');
+  expect(await read()).toEqual([1, '+hash', 'Tea', ['notes/10007'], 1]);
+});

@@ -137,6 +137,8 @@ test.each([1, 2])('random calls give the records, rows and errors of a store (se
     if (kind === 'stray') for (const each of [store, node]) await stray(each.map(`tasks/${id}`));
     const expected = await outcomeOf(() => act(local));
     expect(await outcomeOf(() => act(remote)), `step ${step}: ${kind}`).toEqual(expected);
+    // A collection's delete leaves a map that has no `id`.
+    if (kind === 'delete') for (const each of [store, node]) await each.delete(`tasks/${id}`);
     outcomes.add(codeOf(expected) ?? (expected === 0 ? 'nothing' : 'written'));
     expect(await recordsOf(node)).toEqual(await recordsOf(store));
     expect(await remote.get(id)).toEqual(local.get(id));
@@ -379,13 +381,13 @@ describe('with references, search and unique fields', () => {
     await rows.update('a', { project: 'q' });
     await client.batch(clearing);
     expect((await rows.get('a'))?.project).toBe('q');
-    expect(() => rows.toDelete('a')).toThrow('toCascade');
-    await client.batch(await rows.toCascade('a'));
+    await client.batch([rows.toDelete('a')]);
     expect([...node.keys('')]).toEqual(['projects/q']);
     const here = collection(node, notes);
     await collection(node, cards).insert({ id: 'b' });
     await node.batch(() => Array.from({ length: 1_000 }, () => here.insert({ card: 'b' })));
-    await expect(rows.delete('b')).rejects.toMatchObject({ code: 'BatchTooLarge' });
+    await rows.delete('b');
+    expect([...node.keys('')]).toEqual(['projects/q']);
   });
 
   test('a parent that the token may not read is not missing, and neither its index nor its rows are sent', async () => {
@@ -393,7 +395,7 @@ describe('with references, search and unique fields', () => {
     const node = await openNode({ key, validate });
     await collection(node, cards).insert({ id: 'a' });
     await collection(node, notes).insert({ id: 'n', card: 'a' });
-    await node.map('cards/a').clear();
+    await node.map('cards/a').delete('id');
     await collection(node, cards).insert({ id: 'b' });
     const client = clientOf(node, { token: issueToken(key, { user: 'ann', write: ['notes/'] }) });
     expect(await collection(client, notes).query({ include: { of: parent(cards) } })).toMatchObject([

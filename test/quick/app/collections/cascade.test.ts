@@ -3,7 +3,7 @@
  * show the same rows, accept the same writes, and a delete reaches the same rows.
  *
  * Each case has a random schema and random stored rows. These include trees, cycles, diamonds, orphans, invalid rows and
- * rows in a trash. One node gets a copy of the case for each way to write. The oracles share no code with the library.
+ * rows in the trash of 0.6.0. One node gets a copy of the case for each way to write. The oracles share no code with the library.
  */
 import fc from 'fast-check';
 import { beforeEach, expect, test, vi } from 'vitest';
@@ -28,12 +28,11 @@ import {
 import { readerOf } from '../../../../src/core/replica/rules/validation/reader.ts';
 import type { HearsayError, Store } from '../../../../src/index.ts';
 import { isDefaultSeed, runs } from '../../../support/effort.ts';
-import { eventually } from '../../../support/eventually.ts';
 import { indexed } from '../../../support/features/indexes.ts';
 import { afterEachTidy, openStore, tidy } from '../../../support/stores.ts';
 
 afterEachTidy();
-// Invalid rows and erasing deletes give warnings.
+// Invalid rows give warnings.
 beforeEach(() => void vi.spyOn(console, 'warn').mockImplementation(() => {}));
 
 interface Table {
@@ -93,17 +92,32 @@ const cases: fc.Arbitrary<Case> = fc.record({
   isIndexed: fc.boolean(),
 });
 
-/** The oracle. It removes each row that cascades from a removed one until none is left, and then empties the references. */
+/**
+ * The oracle. It removes each row that cascades from a removed one until none is left, and then empties the clearing references. A
+ * row that is hidden for another reason stays.
+ */
 function rowsAfterDelete({ tables, rows, root }: Case): Row[] {
   const gone = rows.filter(({ table, id }) => table === root.table && id === root.id);
-  const isBroken = (row: Row, at: number): boolean =>
-    gone.some(({ table, id }) => table === tables[row.table]!.references[at]?.parent && id === row.parentIds[at]);
+  // Undefined stands for every row that is not stored.
+  const parentAt = (row: Row, at: number): Row | undefined =>
+    rows.find(({ table, id }) => table === tables[row.table]!.references[at]?.parent && id === row.parentIds[at]);
+  const isCascading = (row: Row, at: number): boolean => tables[row.table]!.references[at]?.onDelete === 'cascade';
+  const parentsOf = (row: Row): (Row | undefined)[] =>
+    row.parentIds.flatMap((id, at) => (id !== undefined && isCascading(row, at) ? [parentAt(row, at)] : []));
+  const isTrashed = ({ state, table }: Row): boolean =>
+    state === 'trashed' && tables[table]!.hasTrash && table !== root.table;
+  const missing = new Set<Row | undefined>([undefined, ...rows.filter(isTrashed)]);
+  for (const each of missing) for (const row of rows) if (parentsOf(row).includes(each)) missing.add(row);
+  const isGone = (row: Row | undefined): boolean => gone.includes(row!);
   const goes = (row: Row): boolean =>
-    tables[row.table]!.references.some(({ onDelete }, at) => onDelete === 'cascade' && isBroken(row, at));
+    !isTrashed(row) &&
+    parentsOf(row).some(isGone) &&
+    parentsOf(row).every((each) => isGone(each) || !missing.has(each));
   for (const _ of rows) gone.push(...rows.filter((row) => !gone.includes(row) && goes(row)));
+  const isCleared = (row: Row, at: number): boolean => !isCascading(row, at) && isGone(parentAt(row, at));
   return rows
     .filter((row) => !gone.includes(row))
-    .map((row) => ({ ...row, parentIds: row.parentIds.map((id, at) => (isBroken(row, at) ? undefined : id)) }));
+    .map((row) => ({ ...row, parentIds: row.parentIds.map((id, at) => (isCleared(row, at) ? undefined : id)) }));
 }
 
 type Stored = readonly [key: string, field: string | undefined, value: string | number];
@@ -153,7 +167,7 @@ const WAYS: Readonly<Record<string, Way>> = {
   },
   async routes({ client }, rows, id) {
     const key = `${rows.name}/${id}`;
-    await client.request('DELETE', `/v1/keys/${key}`, { query: { cascade: true } });
+    await client.request('DELETE', `/v1/keys/${key}`, {});
     if (rows.trash)
       await client.request('POST', '/v1/batch', { body: { operations: [{ key, type: 'row', op: 'purge' }] } });
   },
@@ -203,7 +217,6 @@ async function check(given: Case): Promise<void> {
     if (given.isIndexed) for (const each of definitions) collection(store, each);
     await indexed(store);
     await remove(node, definitions[given.root.table]!, given.root.id);
-    await eventually(async () => expect(String(await storedUnder(store, `${name}-`))).not.toContain('~purged'));
     expect(await storedUnder(store, `${name}-`), name).toEqual(expected);
   }
 }
@@ -263,11 +276,18 @@ async function checkReads(given: Case): Promise<void> {
   const definitions = define(given, 'read', false);
   await pushSchema(client, definitions);
   await storeRows(store, given, 'read');
-  const reader = readerOf(hostOf(store), () => [], Date.now(), {
-    indexes: undefined,
-    readCount: 0,
-    awaitsIndex: false,
-  });
+  const records = hostOf(store);
+  const reader = readerOf(
+    records,
+    () => records,
+    () => ({ before: records, after: records }),
+    Date.now(),
+    {
+      indexes: undefined,
+      readCount: 0,
+      awaitsIndex: false,
+    },
+  );
   for (const [table, rows] of definitions.entries()) {
     const expected = readsOf(given, table);
     const [local, remote] = [collection(store, rows), collection(client, rows)];
@@ -333,7 +353,7 @@ const WRITERS: Readonly<Record<string, Writer>> = {
   client: ({ client }, rows, step) => apply(collection(client, rows), step),
   routes({ client }, rows, { op, id, values }) {
     const edits = Object.entries(values).map(([field, value]) => ({ field, type: 'register', op: 'set', value }));
-    const details = { insert: { edits }, update: { edits }, delete: { cascade: true }, restore: {} }[op];
+    const details = { insert: { edits }, update: { edits }, delete: {}, restore: {} }[op];
     const operations = [{ key: `${rows.name}/${id}`, type: 'row', op, ...details }];
     return client.request('POST', '/v1/batch', { body: { operations } });
   },
@@ -371,6 +391,6 @@ test('the library, the client and the routes accept the same writes, and store t
     }
   }
   await fc.assert(fc.asyncProperty(steps, fc.boolean(), checkWrites).afterEach(tidy), { numRuns: runs(6) });
-  const faults = ['RowExists', 'NotFound', 'no row with the id', 'below itself', 'another row', 'a row in the trash'];
+  const faults = ['RowExists', 'NotFound', 'no row with the id', 'below itself', 'another row'];
   for (const fault of isDefaultSeed ? faults : []) expect([...outcomes].join()).toContain(fault);
 });

@@ -36,8 +36,6 @@ const childrenOf = ({ parentIds }: Referrer, parentId: string): string[] =>
 test.each([
   ['rows', 'lists/l tasks/a tasks/b lists/m notes/n', 'notes/kept', 10],
   ['groups', 'lists/l tasks/a tasks/b notes/n lists/m', 'notes/kept', 7],
-  ['root', 'lists/l tasks/a tasks/b', 'notes/n notes/kept', 2],
-  ['none', 'lists/l', '', 0],
 ] as const)('the walk "%s" deletes %s', (walk, deleted, cleared, searchCount) => {
   const cascade = cascadeOf(walk);
   let count = 0;
@@ -68,13 +66,4 @@ test('the steps delete each row once', () => {
     'cascade lists/m',
     'cascade notes/n',
   ]);
-});
-
-test('a caller that stops reads no further children', () => {
-  function* endless(): Generator<string> {
-    for (let count = 0; ; count++) yield String(count);
-  }
-  const cascade = cascadeOf('rows');
-  for (const _ of stepsOf(cascade, endless)) if (cascade.size() === 100) break;
-  expect(cascade.deleted.size).toBe(100);
 });
