@@ -131,8 +131,10 @@ describe.each([
     await history.undo();
     await lists(again, []);
     expect(await read(bob)).toBe('Paid');
+    // The redo has seen the file.
     await history.redo();
-    await lists(again, [FILE]);
+    await until(() => !again.has('tasks/a'));
+    expect([again.has(FILE), listedOn(again)]).toEqual([false, []]);
   });
 
   test('dismissing leaves the concurrent file of another device', async () => {

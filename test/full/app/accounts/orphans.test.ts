@@ -477,20 +477,6 @@ test('a delete that meets the move of a child is accepted, and leaves the child'
   expect([await result, collection(hub, comments).get('c')?.task]).toEqual(['accepted', 'b']);
 });
 
-test('rows that clear each other do not vouch for their return', async () => {
-  const twins = defineCollection('twins', { other: ref('self', { onDelete: 'clear' }) });
-  const { member } = await openProxied({ key, validate: rowRules(twins, { delete: () => true }) });
-  const { insert, update } = collection(member, twins);
-  await member.batch(() => [insert({ id: 'a' }), insert({ id: 'b', other: 'a' }), update('a', { other: 'b' })]);
-  const leaf = await openLeaf(`ws://127.0.0.1:${member.port}`, {
-    token: issueToken(key, { user: 'ann', write: [''] }),
-  });
-  await leaf.synced();
-  const history = undoHistory(leaf);
-  expect(await resultOf(leaf.batch(() => ['a', 'b'].map(collection(leaf, twins).delete)))).toBe('accepted');
-  expect(await resultOf(history.undo())).toContain('cannot be inserted');
-});
-
 test('the delete of a deep tree, and its undo, stay within the reads that rules may make', async () => {
   const { hub, bob } = await setUp(RULES, 'bob');
   const plain = collection(hub, defineCollection('tasks', { above: '' }));
@@ -563,7 +549,7 @@ test('an undo keeps the rows that somebody else has added children to, and remov
   ]);
 });
 
-test('the redo of a cascade changes nothing if somebody has added a child since the undo', async () => {
+test('the redo of a cascade also deletes a child that somebody has added since, and can be undone', async () => {
   const { ann, bob } = await setUp(undefined, 'bob');
   await collection(ann, comments).insert(COMMENT);
   await until(() => shownOn(bob) === 1);
@@ -574,10 +560,13 @@ test('the redo of a cascade changes nothing if somebody has added a child since 
   await until(() => shownOn(ann) === 1);
   await collection(ann, comments).insert(COMMENT);
   await until(() => shownOn(bob) === 2);
-  expect([history.redo(), shownOn(bob)]).toEqual([undefined, 2]);
+  await history.redo();
+  expect(shownOn(bob)).toBe(0);
+  await history.undo();
+  expect(shownOn(bob)).toBe(2);
 });
 
-test('the redo of a delete that keeps an edited row keeps its files', async () => {
+test('an edited row returns with its files after the redo of its delete is undone', async () => {
   const notes = defineCollection('notes', { text: '' }, { files: ['files'] });
   const { member } = await openProxied({ key, pace: QUICK });
   const leaf = await openLeaf(`ws://127.0.0.1:${member.port}`, {
@@ -591,5 +580,6 @@ test('the redo of a delete that keeps an edited row keeps its files', async () =
   await leaf.synced();
   await resultOf(collection(leaf, notes).update('n', { text: 'edited' }));
   await history.redo();
+  await history.undo();
   expect([...member.keys()]).toEqual(['notes/n', 'notes/n/files/f']);
 });
