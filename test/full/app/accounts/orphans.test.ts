@@ -311,7 +311,7 @@ test('the undo of a cascade brings back all but the rows that somebody else had 
   ]);
 });
 
-test('an undo that is refused twice no longer blocks the earlier steps', async () => {
+test('an undo whose unique value is taken does not block the earlier steps', async () => {
   const { hub, ann, bob } = await setUp(RULES, 'bob');
   const rows = collection(bob, tasks);
   await rows.insert({ id: 'b', author: 'bob', slug: 'tea' });
@@ -319,10 +319,9 @@ test('an undo that is refused twice no longer blocks the earlier steps', async (
   for (const id of ['a', 'b']) await resultOf(rows.delete(id));
   await until(() => collection(ann, tasks).count().get() === 0);
   await resultOf(collection(ann, tasks).insert({ id: 'c', author: 'ann', slug: 'tea' }));
-  for (const result of ['another row', 'another row', 'accepted']) {
-    expect(await resultOf(history.undo())).toContain(result);
-    await bob.synced();
-  }
+  await until(() => rows.get('c') !== undefined);
+  expect(() => history.undo()).toThrow('another row');
+  expect(await resultOf(history.undo())).toBe('accepted');
   expect(collection(hub, tasks).query().ids.get()).toEqual(['a', 'c']);
 });
 
