@@ -6,7 +6,6 @@
  * lost events, and clocks cannot show which. `--deep` then compares all contents, first by the digests of 256 buckets
  * and then record by record.
  */
-import { MARK } from '../../crdts/deletes/mark-path.ts';
 import type {
   BucketDigests,
   ClockAnswer,
@@ -155,6 +154,9 @@ async function compareByClocks(
     totals.first + totals.second > 0 ? 'unknown' : await (space ? digestedContentsOf : contentsOf)(first, second);
   return summarize(first, second, totals, records.size, contents);
 }
+
+/** The field in which the delete of a row leaves its mark. */
+const MARK = '~d';
 
 const HEAD = ['WHERE', 'TYPE', 'ONLY ON', 'WHAT', 'BY', 'WRITTEN'];
 

@@ -20,7 +20,7 @@ import { chainKey, greatest } from '../../../crdts/types/chains.ts';
 import { type Chain, chainOf } from '../../../crdts/types/counter.ts';
 import { registerValue, rivals, setRegister } from '../../../crdts/types/register.ts';
 import { deletionsBelow } from '../../core/schema/deleting.ts';
-import { recordsOf } from '../backup/history/missing.ts';
+import { recordsOf } from '../node/records-of.ts';
 import { RECEIPT_MS } from './delete-notes.ts';
 import { isUntouchedCopy } from './late-deletes.ts';
 import { chainsAt, dotsOf, type Receipt, receiptPathOf, stateOf } from './plan.ts';

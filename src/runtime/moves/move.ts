@@ -30,7 +30,6 @@ import {
   SYSTEM,
   typeOf,
 } from '../../../crdts/encoding/path.ts';
-import type { Entry } from '../../../crdts/records/record.ts';
 import { isStockFlag } from '../../../crdts/stocks/stock-records.ts';
 import { registerConflicts, registerValue, removeRecord, setRegister } from '../../../crdts/types/register.ts';
 import { descriptionIn, descriptionsAmong, type FileDescription } from '../../core/protocol/files.ts';
@@ -40,6 +39,7 @@ import { slicesOf } from '../../core/schema/deleting.ts';
 import type { WaitOptions } from '../../platform/system/waiters.ts';
 import { type Contents, type RecordReader, storedContents } from '../files/stored-contents.ts';
 import type { Node } from '../node/node.ts';
+import { recordsOf } from '../node/records-of.ts';
 import type { ReplicatedOptions } from '../node/write.ts';
 import { isFileItem } from '../../core/replica/data/exported-item.ts';
 import { DeadlineMoves } from './deadlines.ts';
@@ -254,11 +254,8 @@ function leftRecordOf(path: Path, reason: LeftRecord['reason']): LeftRecord {
 
 const engineOf = ({ node }: Side): Engine => node.subject().engine;
 
-/** Hides deleted rows, and what a large delete has yet to remove. Use it within one turn. */
-function readerOf(engine: Engine): (path: Path) => readonly Entry[] {
-  const removed = new PendingRemovals(engine);
-  return (path) => removed.seen(path, engine.read(path).entries);
-}
+/** Use it within one turn. */
+const readerOf = (engine: Engine): RecordReader['entries'] => recordsOf(engine).entries;
 
 function readStep(
   engine: Engine,

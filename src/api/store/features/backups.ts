@@ -5,7 +5,7 @@ import { hasRevocationBeyond, isRevocationPath } from '../../../core/cluster/rev
 import { changesBetween } from '../../../runtime/backup/history/changes.ts';
 import type { Undeleted } from '../../../runtime/backup/history/contract.ts';
 import { scanForExpired } from '../../../runtime/backup/history/deletes.ts';
-import { recordsOf } from '../../../runtime/backup/history/missing.ts';
+import { recordsOf } from '../../../runtime/node/records-of.ts';
 import { Schedule } from '../../../runtime/backup/history/schedule.ts';
 import { chooseBackup, KeyTally, Undelete } from '../../../runtime/backup/history/undelete.ts';
 import type { BackupsConfig } from '../../../runtime/options/backups.ts';

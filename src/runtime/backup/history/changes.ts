@@ -13,7 +13,7 @@ import { counterValue } from '../../../../crdts/types/counter.ts';
 import { decodeValue, encodeValue, rivals } from '../../../../crdts/types/register.ts';
 import type { RecordReader } from '../../files/stored-contents.ts';
 import type { BackupChange, BackupChanges } from './contract.ts';
-import { recordsOf } from './missing.ts';
+import { recordsOf } from '../../node/records-of.ts';
 
 /** The records of each side that one page compares. A page may have no items and still not be the last. */
 const PAGE_RECORDS = 1_000;

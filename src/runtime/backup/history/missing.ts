@@ -13,7 +13,7 @@ import { toByteString } from '../../../../crdts/encoding/bytes.ts';
 import { isNewer } from '../../../../crdts/deadlines/deadline.ts';
 import { storedOf } from '../../../../crdts/deletes/cover.ts';
 import { documentOf, markerPath } from '../../../../crdts/documents/chunk-path.ts';
-import type { Edit, Engine } from '../../../../crdts/engine/engine.ts';
+import type { Edit } from '../../../../crdts/engine/engine.ts';
 import { isPresent } from '../../../../crdts/handles/host.ts';
 import { endOfPrefix, keyPrefixOf, nameAt, type Path, TYPE_BYTES, typeOf } from '../../../../crdts/encoding/path.ts';
 import { type Entry, expiryOf, ofKind } from '../../../../crdts/records/record.ts';
@@ -26,24 +26,10 @@ import { REFUSED_OFFSET, type Span, spansOf } from '../../../../crdts/types/coun
 import { counterValue } from '../../../../crdts/types/counter.ts';
 import { overwrite, registerValue, rivals } from '../../../../crdts/types/register.ts';
 import { turnOff } from '../../../../crdts/types/toggle.ts';
-import { PendingRemovals } from '../../../core/replica/data/pending-removals.ts';
 import { compensatingValueIn } from '../../../core/replica/rules/compensation/compensation-notes.ts';
 import type { RecordReader } from '../../files/stored-contents.ts';
 
 type Read = RecordReader['entries'];
-
-/** Reads whole records, and hides deleted rows and what a large delete has yet to remove. Use it within one turn. */
-export function recordsOf(
-  engine: Engine,
-  removed: Pick<PendingRemovals, 'seen'> = new PendingRemovals(engine),
-): RecordReader {
-  return {
-    entries: (path) => removed.seen(path, engine.read(path).entries),
-    *scan(start, end) {
-      for (const [path, { entries }] of engine.records(start, end)) yield [path, removed.seen(path, entries)];
-    },
-  };
-}
 
 export const idPathOf = (key: Path): Path => key + TYPE_BYTES.map + ID_SUFFIX;
 

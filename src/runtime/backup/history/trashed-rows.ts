@@ -8,7 +8,8 @@ import type { Path } from '../../../../crdts/encoding/path.ts';
 import type { Edit, Engine } from '../../../../crdts/engine/engine.ts';
 import { type Entry, ofKind } from '../../../../crdts/records/record.ts';
 import { editsOfRestore } from '../../../core/schema/deleting.ts';
-import { idPathOf, recordsOf } from './missing.ts';
+import { recordsOf } from '../../node/records-of.ts';
+import { idPathOf } from './missing.ts';
 
 /**
  * Returns the edits that remove the marks from a deleted row and from what went with it, each parent first. `ids` is the row's

@@ -33,6 +33,7 @@ import { isFileItem } from '../../../core/replica/data/exported-item.ts';
 import { slicesOf } from '../../../core/schema/deleting.ts';
 import { hashOf } from '../../files/records.ts';
 import { type RecordReader, storedContents } from '../../files/stored-contents.ts';
+import { recordsOf } from '../../node/records-of.ts';
 import { nextTurn } from '../../node/turns.ts';
 import type { FileTransfer } from '../file-transfer.ts';
 import type { KeptBackup, Undeleted } from './contract.ts';
@@ -46,7 +47,6 @@ import {
   isSummed,
   kindOf,
   mayCountTwice,
-  recordsOf,
   wasDeleted,
 } from './missing.ts';
 import { unmarkingsOf } from './trashed-rows.ts';
