@@ -64,11 +64,11 @@ const fill = (store: Store) =>
     collection(store, tasks).insert({ id: 't' });
     collection(store, comments).insert({ id: 'c', task: 't', likes: 3, tags: ['x'] });
   });
-/** An undo marks its rows as edited. */
+/** An undo marks its rows as edited and restored. */
 const contentsOf = (store: Store) =>
   Array.from(store.scan(), ({ key, type, value }) => [
     key,
-    type === 'map' ? { ...(value() as object), '~edited': undefined } : value(),
+    type === 'map' ? { ...(value() as object), '~edited': undefined, '~trashed': undefined } : value(),
   ]);
 
 async function openTabs(name: string) {
@@ -111,6 +111,12 @@ describe.each(Object.entries(REMOVALS))('two tabs remove one %s at once', (name,
     // Another writer's reset overrides this one, as on two devices.
     if (name === 'counter') return expect(history.undo()).toBeUndefined();
     await history.undo();
+    // The other tab has deleted the comment by itself, so it does not return with its task.
+    if (name === 'cascade' && refused === '') {
+      await tabs[1]!.synced();
+      expect(collection(member, comments).get('c')).toBeUndefined();
+      await collection(tabs[1]!, comments).restore('c');
+    }
     for (const key of [...expected.keys()]) await expected.delete(key);
     await fill(expected);
     await settled();
