@@ -9,13 +9,11 @@ import { Clock } from '../causality/clock.ts';
 import type { Dot } from '../causality/dot.ts';
 import { coverOf, type ReadStored, storedOf } from '../deletes/cover.ts';
 import { type Deletion, editsOfAddition } from '../deletes/mark.ts';
-import { isMarkPath } from '../deletes/mark-path.ts';
-import { endOfPrefix, keyPrefixOf, type Path, typeOf } from '../encoding/path.ts';
+import { keyPrefixOf, type Path, typeOf } from '../encoding/path.ts';
 import { type Host, isPresent, removalsUnder } from '../handles/host.ts';
 import { unhide } from '../records/hidden.ts';
 import { ofKind } from '../records/record.ts';
 import type { Edit } from '../records/records.ts';
-import { isLedgerPath } from '../stocks/stock-path.ts';
 import { type Chain, chainOf } from '../types/chains.ts';
 import { byPrecedence } from '../types/register.ts';
 import { EDITED_SUFFIX, ID_SUFFIX, PURGED_SUFFIX } from './row-layout.ts';
@@ -57,11 +55,11 @@ export function deletionsKeeping(host: Reader, map: Path): Deletion[] {
  */
 export function editsOfHiding(host: Host<unknown>, map: Path, isSelected: (path: Path, dot?: Dot) => boolean): Edit[] {
   const deletions = deletionsKeeping(host, map);
-  if (deletions.length === 0) return removalsUnder(host, map).filter(({ path }) => isSelected(path));
+  const removals = removalsUnder(host, map);
+  if (deletions.length === 0) return removals.filter(({ path }) => isSelected(path));
   const [seen, totals] = [new Clock(), [] as Chain[]];
-  for (const [path, entries] of host.scan(map, endOfPrefix(map))) {
-    if (isMarkPath(path) || isLedgerPath(path)) continue;
-    for (const entry of ofKind(entries, 'live').filter((each) => isSelected(path, each))) {
+  for (const { path } of removals) {
+    for (const entry of ofKind(host.entries(path), 'live').filter((each) => isSelected(path, each))) {
       seen.add(entry.actor, entry.n);
       if (typeOf(path) === 'counter') totals.push(chainOf(entry));
     }
