@@ -43,7 +43,7 @@ type Member = Awaited<ReturnType<typeof memberWith>>;
 async function memberWith(
   source: 'rules' | 'a push' | 'nowhere',
   mayDelete: (request: object) => boolean = yes,
-  key?: string,
+  key?: ReturnType<typeof generateKey>,
 ) {
   const rules = [
     rowRules(projects, { ...OPEN, delete: mayDelete }),
