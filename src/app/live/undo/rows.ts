@@ -18,6 +18,7 @@ import { endOfPrefix, keyPrefixOf, nameAt, type Path, TYPE_BYTES } from '../../.
 import { isPresent } from '../../../../crdts/handles/host.ts';
 import { type Entry, hasLiveEntry, NO_BYTES, ofKind } from '../../../../crdts/records/record.ts';
 import { ID_SUFFIX, isTrashMark, TRASHED_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
+import { openPath, stockRecordAt } from '../../../../crdts/stocks/stock-path.ts';
 import { generationAt, isStockFlag } from '../../../../crdts/stocks/stock-records.ts';
 import { counterValue } from '../../../../crdts/types/counter.ts';
 import { registerValue } from '../../../../crdts/types/register.ts';
@@ -191,6 +192,31 @@ export function rowChangesIn(
     changes.push({ type: 'inserted', path: map, earlier: [...earlier.map(noted), ...replaced].map(withoutBody) });
   }
   return changes;
+}
+
+/** Returns the part of `touched` that belongs to plain keys and to the rows that the batch has found, as it was before the batch. */
+export function recordsFoundBy(
+  source: Source,
+  touched: Records,
+  rows: readonly RowChange[],
+  undeleted: Undeleted,
+): Records {
+  const inserted = new Set(rows.flatMap(({ type, path }) => (type === 'inserted' ? path : [])));
+  const isOfNewRow = (path: Path): boolean => {
+    const map = rowAt(source, path);
+    const id = map && touched.get(map + ID_SUFFIX);
+    if (!id) return false;
+    // The batch may have inserted the row and deleted it again.
+    if (!inserted.has(map)) return !hasLiveEntry(id, 0) && !isShown(undeleted, map);
+    if (!undeleted.isReplaced(map)) return true;
+    // Covers tell the values of two rows apart, but not their ledgers. The new row has the open generation.
+    const stock = stockRecordAt(path);
+    return stock !== null && generationAt(source.access, openPath(stock.map, stock.generation)).exists;
+  };
+  const found = new Map<Path, readonly Entry[]>();
+  for (const [path, entries] of touched)
+    if (!isMarkPath(path) && !isOfNewRow(path)) found.set(path, undeleted.earlier(path, entries));
+  return found;
 }
 
 const withoutBody = (entry: TracedEntry): TracedEntry => ({ ...entry, body: NO_BYTES });

@@ -38,7 +38,7 @@ import { isMarkPath } from '../../../../crdts/deletes/mark-path.ts';
 import { keysPrefix, nameAt, type Path, SYSTEM } from '../../../../crdts/encoding/path.ts';
 import { EMPTY_RECORD, type Entry, type StoredRecord } from '../../../../crdts/records/record.ts';
 import { ID_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
-import { isLedgerPath, openPath, stockRecordAt } from '../../../../crdts/stocks/stock-path.ts';
+import { isLedgerPath } from '../../../../crdts/stocks/stock-path.ts';
 import { check, checkNames, isCount } from '../../../platform/system/checks.ts';
 import { BATCH_BYTES_MAX, BATCH_OPERATIONS_MAX } from '../../../runtime/node/limits.ts';
 import type { Write } from '../../../runtime/node/write.ts';
@@ -51,8 +51,15 @@ import { type Source, sourceOf } from '../source.ts';
 import { type FileChange, UndoFiles } from './files.ts';
 import { Plan } from './plan.ts';
 import { dependingOn, writeWithRows } from './row-writes.ts';
-import { amountsIn, isShown, recordsOf, type RowChange, rowChangesIn, Undeleted, withoutEarlier } from './rows.ts';
-import { rowAt } from '../row-keys.ts';
+import {
+  amountsIn,
+  recordsFoundBy,
+  recordsOf,
+  type RowChange,
+  rowChangesIn,
+  Undeleted,
+  withoutEarlier,
+} from './rows.ts';
 import { Stacks } from './stacks.ts';
 import {
   type Batch,
@@ -69,7 +76,7 @@ import { isCounter, isSameDot, type Trace, type TracedEntry } from './trace.ts';
 import { isBookkeeping, keysUnder, presentUnder, unitsOf } from './units.ts';
 import { isUnrecorded, unrecorded } from '../unrecorded.ts';
 import { SLICE_RECORDS } from '../../../../crdts/handles/host.ts';
-import { generationAt, isShortage } from '../../../../crdts/stocks/stock-records.ts';
+import { isShortage } from '../../../../crdts/stocks/stock-records.ts';
 import { accessOf, type SpaceAccess } from '../../../api/access/contract.ts';
 import type { Refusals } from '../../../api/access/local.ts';
 import { isProvisional } from '../../../../crdts/causality/provisional.ts';
@@ -264,7 +271,7 @@ export class UndoHistory extends Opaque {
     if (restored === undefined) return write;
     // An undo that only brings back files has no dots, so `#applyRefusals` cannot find its refusal.
     restored.catch((error: HearsayError) => {
-      if (edits.length > 0 || error.code !== 'WriteRefused') return;
+      if (edits.length + rows.length > 0 || error.code !== 'WriteRefused') return;
       this.#stacks.refuse((info) => info.write === write);
       this.#wake();
     });
@@ -277,26 +284,12 @@ export class UndoHistory extends Opaque {
       if (isUnrecorded(this.#source) || !this.#isRecorded([...touched.keys(), ...this.#files.reportedPaths])) return;
       this.#applyRefusals(touched);
     }
-    const host = this.#host;
     const rows = this.#reverting?.rows ?? rowChangesIn(this.#source, this.#stacks, touched, this.#noted);
-    const undeleted = new Undeleted(host, rows);
-    const inserted = new Set(rows.flatMap(({ type, path }) => (type === 'inserted' ? path : [])));
-    const isOfNewRow = (path: Path): boolean => {
-      const map = inserted.size > 0 ? rowAt(this.#source, path) : undefined;
-      if (map === undefined || !inserted.has(map)) return false;
-      if (!undeleted.isReplaced(map)) return this.#reverting === null;
-      const stock = stockRecordAt(path);
-      return stock !== null && generationAt(host, openPath(stock.map, stock.generation)).exists;
-    };
-    const isGone = (path: Path): boolean => {
-      const map = rowAt(this.#source, path);
-      return map !== undefined && !isShown(undeleted, map) && touched.get(map + ID_SUFFIX)?.every(isNotLive) === true;
-    };
-    // What is left is what the batch has done to plain keys and to the rows that it found. An undo edits a row only while that is shown.
-    const before = new Map<Path, readonly Entry[]>();
-    for (const [path, entries] of touched)
-      if (!isMarkPath(path) && !isOfNewRow(path) && !isGone(path))
-        before.set(path, this.#reverting ? entries : undeleted.earlier(path, entries));
+    const undeleted = new Undeleted(this.#host, rows);
+    // An undo edits a row only while that is shown, and inserts none.
+    const before = this.#reverting
+      ? new Map([...touched].filter(([path]) => !isMarkPath(path)))
+      : recordsFoundBy(this.#source, touched, rows, undeleted);
     // Documents and the ledgers of stocks are not restored record by record. They become `OtherChanges`.
     const isChanged = ([path, entries]: [Path, readonly Entry[]]): boolean =>
       path[0] !== SYSTEM &&
@@ -314,7 +307,9 @@ export class UndoHistory extends Opaque {
   #record(records: Records, others: OtherChanges, write: Write | undefined, touched = records): void {
     const reverting = this.#reverting;
     this.#reverting = null;
-    const paths = [...records.keys(), ...pathsOf(others)];
+    // A cascade changes the keys of the children too.
+    const marks = others.rows.length > 0 ? [...touched.keys()].filter(isMarkPath) : [];
+    const paths = [...records.keys(), ...pathsOf(others), ...marks];
     if (reverting === null && !this.#isRecorded(paths)) return;
     if (records.size > BATCH_OPERATIONS_MAX) return this.clear();
     const batch = this.#batchOf(records, touched, others, write, reverting);
@@ -461,8 +456,6 @@ export class UndoHistory extends Opaque {
     for (const wake of [...this.#wakes]) wake();
   }
 }
-
-const isNotLive = ({ kind }: Entry): boolean => kind !== 'live';
 
 const isSameRecord = (a: readonly Entry[], b: readonly Entry[]): boolean =>
   a.length === b.length && a.every((entry, i) => isSameDot(entry, b[i] as Entry));

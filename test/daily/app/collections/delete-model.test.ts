@@ -99,12 +99,12 @@ class Board {
   }
 }
 
-/** An undo throws if its row's parent is missing. The row then stays in the trash. */
-function hasUndone(history: UndoHistory): boolean {
+/** An undo throws if its row's parent is missing or its name is taken. The row then stays in the trash. */
+function undo(history: UndoHistory): 'done' | 'failed' | 'nothing left' {
   try {
-    return history.undo() !== undefined;
+    return history.undo() === undefined ? 'nothing left' : 'done';
   } catch (error) {
-    if (hasCode(error, ['InvalidRow'])) return true;
+    if (hasCode(error, ['InvalidRow'])) return 'failed';
     throw error;
   }
 }
@@ -168,22 +168,26 @@ async function playAll(group: readonly Story[], hasRules: boolean): Promise<stri
     found.push(...violations.map((text) => `${textOf(story)} ${text}`));
   }
 
+  const failed = new Set<number>();
   for (let isDone = false; !isDone; ) {
     isDone = true;
     for (const own of histories) {
-      for (const history of own) if (hasUndone(history)) isDone = false;
+      for (const [at, history] of own.entries()) {
+        const result = undo(history);
+        if (result === 'failed') failed.add(at);
+        if (result !== 'nothing left') isDone = false;
+      }
       await settle();
     }
   }
   for (const [at, story] of group.entries()) {
     const { shown } = onMember[at]!;
-    // One user's project can hold the name that the other's undo needs. That undo is refused, and its rows are listed as unsaved.
+    // One user's project can hold the name that the other's undo needs. That undo throws, or is listed as unsaved.
     const isNameShared = story.turns.every((turn) => turn.includes('move to own'));
-    const isListedAsUnsaved = (row: string): boolean =>
-      isNameShared && boards.some((own) => own[at]!.clashing.has(row));
+    const isTold = isNameShared && (failed.has(at) || boards.some((own) => own[at]!.clashing.size > 0));
     const lost = story.turns.flat().includes('purge old')
       ? []
-      : [...FIRST_ROWS.keys()].filter((row) => !shown.has(row) && !isListedAsUnsaved(row));
+      : [...FIRST_ROWS.keys()].filter((row) => !shown.has(row) && !isTold);
     if (lost.length > 0) found.push(`${textOf(story)} after undoing everything, ${lost.join()} is lost`);
   }
   await tidy();
@@ -236,7 +240,7 @@ test.each([true, false])('undoing a restore and its delete beats a concurrent de
   expect(await playAll(group, hasRules)).toEqual([]);
 });
 
-test("the undo of a delete is listed as unsaved while another user's project has its name", async () => {
+test("the undo of a delete fails visibly while another user's project has its name", async () => {
   const story: Story = {
     turns: [
       ['move to own', 'delete own'],

@@ -150,6 +150,14 @@ describe('on a member', () => {
     expect(projects.trashed.get().map(({ row }) => row.id)).toEqual(['r']);
   });
 
+  test('a history records a delete whose cascade reaches its prefixes', async () => {
+    const { app, store, tasks } = await setUp();
+    const history = undoHistory(store, { prefixes: ['tasks/'] });
+    await remove(app);
+    await history.undo();
+    expect(tasks.get('t')?.project).toBe('p');
+  });
+
   test('a batch that inserts a row and deletes it is no step', async () => {
     const { app, store, goods, history, earlier } = await setUp();
     await store.batch(() => [deliver(app), discontinue(app)]);
