@@ -132,9 +132,10 @@ export class ValueCompensations {
 
   /** Returns the compensating values that `follow` removes, if the join has left `entries`. */
   outdatedAmong(entries: readonly Entry[], preJoinState: PreJoinState): Entry[] {
-    // A mark is removed only by name. Otherwise any later mark of the same writer would carry out a refused restore.
-    const compensatingValues = isMarkPath(preJoinState.path) ? [] : this.#compensatingValuesIn(entries);
+    const compensatingValues = this.#compensatingValuesIn(entries);
     if (compensatingValues.length === 0) return [];
+    if (isMarkPath(preJoinState.path))
+      return compensatingValues.filter(([, note]) => isMarkRemoved(note, preJoinState)).map(([entry]) => entry);
     const added = namesOf(preJoinState.added);
     const [isNewOutdated, isHeldOutdated] = [
       this.#outdatedOnArrival(preJoinState, entries),
@@ -323,3 +324,13 @@ const latestOf = (entries: readonly Entry[]): Entry[] =>
  */
 const mayHaveReplaced = (event: Entry, entry: Entry, { refused }: CompensatingValue): boolean =>
   event.time > entry.time && !(event.kind === TOMBSTONE && event.actor === refused?.actor && event.n <= refused.n);
+
+/**
+ * Whether the sender has removed the original of a mark by itself, as Bob's restore does although Ann's was refused. A sender
+ * that knows the refused write proves nothing: any later mark of Ann's would carry out her restore.
+ */
+function isMarkRemoved({ original, refused, causes = [] }: CompensatingValue, state: PreJoinState): boolean {
+  const isKnown = (dot: Dot | null): boolean => dot !== null && state.theirCoverage.has(dot.actor, dot.n);
+  const isSent = state.sent.some((each) => isSameDot(each, original));
+  return isKnown(original) && !isSent && ![refused, ...causes].some(isKnown);
+}
