@@ -184,4 +184,12 @@ export const RECORDED_STORIES: readonly RecordedStory[] = [
     law: 'Law1',
     patches: [['browser/forwarded-writes/shown', 'this.#resetsShown(path, removal)', 'false']],
   },
+  {
+    name: "a restore succeeds although another user's refused purge has had the mark written again",
+    options: { trash: 'reused', hasRedo: true },
+    seed: 1_000,
+    replay: [16, 17, 18, 19, 21, 22, 31, 35],
+    law: 'Law1',
+    patches: [['core/replica/rules/compensation/values', 'isMarkRemoved(note, preJoinState)', 'false']],
+  },
 ];
