@@ -26,16 +26,18 @@ export function checkDelete(batch: Batch, ledger: Ledger, store: WritingOwner, v
   const isGone = (key: string): boolean => rowAt(version, key) !== undefined && !rows.hasId(rowAt(version, key)!);
   const deleted = batch.isRecorded ? deletedBy(batch).filter(isGone) : [];
   if (deleted.length === 0) return;
+  // A store would catch an error of its listener.
+  const fail = (text: string): void => batch.tab.scheduler.fail(violation(2, `${batch.name} deletes ${text}.`));
   const writable = rightsOf(sourceOf(store).store)?.write ?? [''];
   for (const [path, [write]] of ledger.byPath) {
     if (write === undefined || isLedgerPath(path) || shown(path, hostOf(store).entries(path)) === NOTHING) continue;
-    if (deleted.includes(write.key)) throw violation(2, `${batch.name} deletes a row, but leaves ${nameOf(path)}.`);
+    if (deleted.includes(write.key)) fail(`a row, but leaves ${nameOf(path)}`);
     const row = isRowId(write) && coversKey(writable, write.key) ? rowAt(version, write.key) : undefined;
     const parents = row === undefined ? [] : cascadingOf(row).flatMap((each) => rows.parentOf(row, each) ?? []);
     // A child with another missing parent was not shown.
     const missing = parents.filter((parent) => rows.isMissing(parent));
     if (missing.length > 0 && missing.every(({ key }) => deleted.includes(key)))
-      throw violation(2, `${batch.name} deletes ${missing[0]?.key}, but leaves its child ${write.key}.`);
+      fail(`${missing[0]?.key}, but leaves its child ${write.key}`);
   }
 }
 

@@ -712,8 +712,8 @@ export class World {
     this.#note('the devices stop, and the retention passes');
     await this.#skip(Math.max(...retentions, ...own));
     await this.#until(() => this.#existing.every(isClosed), SETTLE_MS, QUIET_MS);
-    // A member counts the grace period from when it gets the closure.
-    await this.#process.sleep(QUIET_MS);
+    // A member counts the grace period from when it gets the closure. Until then, it must erase nothing.
+    await this.#process.sleep(3 * QUIET_MS);
     this.#note('the grace period passes');
     await this.#skip(GRACE_MS);
     const hasMarks = (): boolean => this.#existing.some(({ data }) => !engineOf(data).marks.keysUnder('').next().done);

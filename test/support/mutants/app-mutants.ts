@@ -297,7 +297,13 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     options: { isOnlyEditing: true, hasRules: false, hasUndo: false },
     seed: 2,
     replay: firstSteps(15),
-    patches: [['../crdts/deletes/cover', "entry.kind === 'live' && this.deletions.some(({ seen }) => seen.has(entry.actor, entry.n))", "entry.kind === 'live' && this.deletions.length > 0"]],
+    patches: [
+      [
+        '../crdts/deletes/cover',
+        "entry.kind === 'live' && this.deletions.some(({ seen }) => seen.has(entry.actor, entry.n))",
+        "entry.kind === 'live' && this.deletions.length > 0",
+      ],
+    ],
   },
   {
     law: 'Law2',
@@ -313,7 +319,13 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     options: TRASH,
     seed: 1,
     replay: firstSteps(12),
-    patches: [['app/collections/writing/trash', 'reservationOf(parentsOf(hub).records, `${name}/${id}`, trash !== undefined)', "deletionsHiding(hub.source, keyPrefix(`${name}/${id}`)).length > 0 ? 'trash' : undefined"]],
+    patches: [
+      [
+        'app/collections/collection',
+        'mayExist && this.#table.current(id) !== undefined',
+        'this.trashed.get().some(({ row }) => row.id === id)',
+      ],
+    ],
   },
   {
     law: 'Law5',

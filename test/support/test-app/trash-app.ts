@@ -188,6 +188,11 @@ export function trashApp({
           }
         }
       }),
-    actions: { ...COMMON, dismiss, ...(trash !== 'none' && { restore, restoreAgain: restore, purge }), ...(trash === 'reused' && { reuse, reuseAgain: reuse }) },
+    actions: {
+      ...COMMON,
+      dismiss,
+      ...(trash !== 'none' && { restore, restoreAgain: restore, purge }),
+      ...(trash === 'reused' && { reuse, reuseAgain: reuse }),
+    },
   };
 }

@@ -114,11 +114,13 @@ export class Members {
       authorize: app.spaces.size === 0 ? undefined : authorize,
     };
     replacePositions(new Positions(process.random.bytes(8)));
-    const roleWith: Environment['roleWith'] = (...given) => (parts) => {
-      const role = line.environment.roleWith(...given)(parts);
-      if (role.purger !== undefined) this.#holdRetentions(role.purger);
-      return role;
-    };
+    const roleWith: Environment['roleWith'] =
+      (...given) =>
+      (parts) => {
+        const role = line.environment.roleWith(...given)(parts);
+        if (role.purger !== undefined) this.#holdRetentions(role.purger);
+        return role;
+      };
     const store = await process.run(() => openIn({ ...line.environment, roleWith }, options));
     store.on('error', (error) => scheduler.fail(thrownBy(`The store of ${name}`, error)));
     return (this.all[index] = { name, disk, line, store, copies: new Map() });
