@@ -184,6 +184,12 @@ export class UndoCheck {
       if (stray === undefined) return { batch, kind: 'file', fileKeys };
       throw violation(4, `The undo must revert ${certain?.batch.name}, but it changes the file ${stray}.`);
     }
+    // An undo ends at a step whose row is purged, to tell the user.
+    if (batch === undefined && write?.skipped.length && above.length > 0) {
+      for (const step of above) step.isOpen = true;
+      this.#openBeside(above.flatMap(({ changes }) => changes));
+      return { batch, kind: 'open', fileKeys };
+    }
     const open = batch && above.findLast((step) => reaches(step, batch));
     if (batch !== undefined && open !== undefined) this.#checkOpen(open, batch);
     else if (certain !== undefined) this.#checkCertain(certain, expectations.get(certain) ?? new Map(), batch);
