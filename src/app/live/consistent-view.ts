@@ -225,10 +225,14 @@ const bytesOf = (entries: readonly Entry[]): number =>
 function readsSame(path: Path, image: readonly Entry[], entries: readonly Entry[]): boolean {
   const dotsIn = (each: readonly Entry[]): Entry[] => ofKind(isMarkPath(path) ? storedOf(each) : each, 'live');
   const [before, after] = [dotsIn(image), dotsIn(entries)];
-  if (before.length === 0 || after.length === 0) return before.length === after.length;
+  // The trash lists covered values, and a refusal may remove those without changing a mark.
+  if (before.length + after.length === 0) return hasStoredValue(image) === hasStoredValue(entries);
+  if (before.length === 0 || after.length === 0) return false;
   if (typeOf(path) === 'counter') return counterValue(image) === counterValue(entries);
   return before.length === after.length && before.every((entry, i) => isSameEntry(entry, after[i] as Entry));
 }
+
+const hasStoredValue = (entries: readonly Entry[]): boolean => storedOf(entries).some(({ kind }) => kind === 'live');
 
 function isSameEntry({ actor, n, body, expires }: Entry, other: Entry): boolean {
   if (actor !== NOBODY && !isProvisional({ actor, n })) return actor === other.actor && n === other.n;
