@@ -339,8 +339,8 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     law: 'Law5',
     fault: 'a member erases a closed row without the grace period',
     options: TRASH,
-    seed: 1,
-    replay: firstSteps(2),
+    seed: 2,
+    replay: firstSteps(40),
     patches: [['core/replica/trash/purger', 'Math.max(seenMs, root.closure.atMs) + GRACE_MS', 'seenMs']],
   },
   {

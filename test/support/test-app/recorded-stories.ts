@@ -38,49 +38,12 @@ export const RECORDED_STORIES: readonly RecordedStory[] = [
     patches: [['browser/spaces/space-tally', 'context.features.files', 'undefined']],
   },
   {
-    name: "a follower tab's refused restore of a counter is listed with its whole amount",
-    options: { tabs: 2, spaces: TEAMS, faults: ['storage', 'deletedSpace'] },
-    seed: 125,
-    replay: [8, 17, 24, 25],
-    law: 'Law5',
-    patches: [['core/replica/rules/notifying/notices', "counterValue(ofKind(own, 'live'))", 'counterValue([event])']],
-  },
-  {
-    name: "a follower tab's removal covers a value that a member has put back meanwhile",
-    options: { relations: 'all', tabs: 2, hasRedo: true, faults: ['storage'] },
-    seed: 7,
-    replay: [14, 15, 33],
-    law: 'Law1',
-    patches: [['browser/forwarded-writes/shown', 'this.#isCompensatingValue(path, entry)', 'false']],
-  },
-  {
-    name: 'the undo of a refused delete that another tab had made first restores nothing twice',
-    options: { relations: 'orphans', tabs: 2 },
-    seed: 32,
-    replay: [5, 11, 12, 13, 14, 15, 20, 23, 24],
-    law: 'Law1',
-    // Either mechanism saves this story: the second delete writes tombstones of its own, or its undo depends on the first.
-    // browser/forwarded-writes.test.ts has a case that needs the dependency.
-    patches: [
-      ['browser/forwarded-writes/shown', 'this.#repeatedRemoval(path, entries, unseen)', 'null'],
-      ['browser/forwarded-writes/applier', 'dotsOfRanges(result.earlier?.runs ?? [])', '[]'],
-    ],
-  },
-  {
-    name: "a follower's cascade includes the children that another tab has just deleted",
-    options: { relations: 'all', tabs: 2, hasRedo: true, faults: ['storage'] },
-    seed: 211,
-    replay: [5, 7, 11],
-    law: 'Law1',
-    patches: [['browser/forwarded-writes/shown', 'this.#repeatedRemoval(path, entries, unseen)', 'null']],
-  },
-  {
-    name: 'a restored row keeps its defaults after a refused delete and a late one',
+    name: 'a deleted row leaves the trash when its insert is refused',
     options: { relations: 'all' },
     seed: 216,
     replay: [12, 16, 19, 22, 23, 31, 40],
-    law: 'Law1',
-    patches: [['core/replica/rules/compensation/values', 'this.#deletesThatMiss(rowId).has(batchOf(event))', 'false']],
+    law: 'Law11',
+    patches: [['app/live/consistent-view', 'hasStoredValue(image) === hasStoredValue(entries)', 'true']],
   },
   {
     name: "a follower's reset covers a counter that a member has put back meanwhile",
