@@ -250,7 +250,7 @@ test('the children of a large delete do not stay listed, and neither do those of
   await eventually(() =>
     expect([shownOn(ann), listedOn(ann).length, refusedOn(bob).get()[0]?.reason]).toEqual([2_400, 0, undefined]),
   );
-}, 60_000);
+});
 
 test('rules validate a removal from a row with references, also if it is no register', async () => {
   const { hub, ann } = await setUp(RULES, 'bob');

@@ -55,43 +55,39 @@ test.each([
   ['purge', 2],
   ['delete', 2_100],
   ['restore', 2_100],
-] as const)(
-  'a refused %s with %i children is one action, which can be saved again',
-  { timeout: 60_000 },
-  async (kind, count) => {
-    const { member, ann, rules } = await setUp(count);
-    const [rows, refused] = [collection(ann, projects), refusedActions(ann, ALL)];
-    if (kind !== 'delete') await rows.delete('p');
-    await ann.synced();
-    rules.isAllowed = false;
-    await rows[kind]('p');
-    await until(() => refused.get().length > 0);
-    await ann.synced();
-    expect(refused.get()).toMatchObject([{ reason: 'No.', ...only(kind) }]);
-    expect(
-      refusedWrites(ann)
-        .get()
-        .filter(({ value }) => value instanceof Uint8Array),
-    ).toEqual([]);
-    const change = refused.get()[0]!.rows[0]!;
-    await eventually(() =>
-      expect(explainRow(ann, ALL, change, 'No.').get()).toMatchObject({
-        row: { title: 'Garden', state: kind === 'delete' ? 'shown' : 'deleted' },
-        canSaveAgain: true,
-      }),
-    );
-    rules.isAllowed = true;
-    await saveAgain(ann, ALL, change);
-    await ann.synced();
-    await eventually(() =>
-      expect([
-        [...member.keys('tasks/')].length,
-        collection(member, projects).trashed.get().length,
-        refused.get().length,
-      ]).toEqual([kind === 'restore' ? count : 0, kind === 'delete' ? 1 : 0, 1]),
-    );
-  },
-);
+] as const)('a refused %s with %i children is one action, which can be saved again', async (kind, count) => {
+  const { member, ann, rules } = await setUp(count);
+  const [rows, refused] = [collection(ann, projects), refusedActions(ann, ALL)];
+  if (kind !== 'delete') await rows.delete('p');
+  await ann.synced();
+  rules.isAllowed = false;
+  await rows[kind]('p');
+  await until(() => refused.get().length > 0);
+  await ann.synced();
+  expect(refused.get()).toMatchObject([{ reason: 'No.', ...only(kind) }]);
+  expect(
+    refusedWrites(ann)
+      .get()
+      .filter(({ value }) => value instanceof Uint8Array),
+  ).toEqual([]);
+  const change = refused.get()[0]!.rows[0]!;
+  await eventually(() =>
+    expect(explainRow(ann, ALL, change, 'No.').get()).toMatchObject({
+      row: { title: 'Garden', state: kind === 'delete' ? 'shown' : 'deleted' },
+      canSaveAgain: true,
+    }),
+  );
+  rules.isAllowed = true;
+  await saveAgain(ann, ALL, change);
+  await ann.synced();
+  await eventually(() =>
+    expect([
+      [...member.keys('tasks/')].length,
+      collection(member, projects).trashed.get().length,
+      refused.get().length,
+    ]).toEqual([kind === 'restore' ? count : 0, kind === 'delete' ? 1 : 0, 1]),
+  );
+});
 
 test.each(['delete', 'restore', 'purge'] as const)('a withheld %s is described as that', async (kind) => {
   const { proxy, ann, openAnn } = await setUp(2);
