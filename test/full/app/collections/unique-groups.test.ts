@@ -163,7 +163,7 @@ test('duplicates stay visible and editable, and the lowest id wins', async () =>
   expect(rows.duplicates.get()).toEqual([]);
 });
 
-test('a member refuses a combination that arises from two concurrent updates, or from an undo', async () => {
+test('a member refuses a combination that arises from two concurrent updates, and a device one from an undo', async () => {
   const { ann, bob, sync, concurrently } = await openDevices(rowRules(seats, ANY));
   const [ofAnn, ofBob] = [collection(ann, seats), collection(bob, seats)];
   const reasons = (): unknown[] =>
@@ -181,7 +181,8 @@ test('a member refuses a combination that arises from two concurrent updates, or
   await sync();
   await ofBob.update('b', { seat: 1 });
   await sync();
-  await expect((await history.undo()!).replicated({ copies: 1 })).rejects.toThrow(TAKEN);
+  // The device has the other row, so it refuses the restore itself.
+  await expect(async () => history.undo()).rejects.toThrow(TAKEN);
 });
 
 test.each([
