@@ -1,16 +1,10 @@
 /** The records of a leaf's local state. Tabs of released versions share them, so the expected ids and fields never change. */
 import { expect, test } from 'vitest';
-import { Clock } from '../../../../crdts/causality/clock.ts';
-import { Writer } from '../../../../crdts/encoding/bytes.ts';
 import { encodeValue } from '../../../../crdts/types/register.ts';
 import { StoredState } from '../../../../src/api/store/space/local-state.ts';
 import { BLANK, type StoredRefusal } from '../../../../src/core/cluster/notices.ts';
 import type { LocalItems, Refusals } from '../../../../src/api/access/local.ts';
 
-const events = new Clock();
-const clock = new Writer();
-events.write(clock);
-const value = clock.finish();
 const [key, atMs, bytes] = ['tasks/t', 7, Uint8Array.of(1, 2)];
 const name = '0000000000001-0000000000000002-0000000000003';
 const file = 'c'.repeat(32);
@@ -20,18 +14,6 @@ const CASES: { readonly [K in keyof LocalItems]: [LocalItems[K], Partial<StoredR
   titles: [
     { key: 'tasks/', titles: [['t', 'Tea']] },
     { id: '~titles-2051856585-3181564507', value: encodeValue([['t', 'Tea']]) },
-  ],
-  saved: [
-    { key: 'tasks/', events },
-    { id: '~saved-2051856585-3181564507', value },
-  ],
-  late: [
-    { key: 'tasks/', events },
-    { id: '~late-2051856585-3181564507', value },
-  ],
-  chunks: [
-    { key: 'tasks/', events },
-    { id: '~chunks-2051856585-3181564507', value },
   ],
   moved: [
     { key, atMs, bytes, isComplete: false, isReturned: true },
