@@ -27,7 +27,8 @@ class ManualReplica extends Replica {
   constructor(number: number) {
     super({ actor: actorFrom(new Uint8Array(8).fill(number)), nowMs: () => 1_000 });
     const host = this.spaceHost;
-    const [stored, store] = [{ entries: host.entries, scan: host.scan }, host.write.bind(host)];
+    const stored = { entries: host.entries.bind(host), scan: host.scan.bind(host) };
+    const store = host.write.bind(host);
     // The plain replica knows nothing of the marks of deleted rows.
     const entries: ReadableRecords['entries'] = (path) => new CoveredRecords(stored).entries(path);
     const scan: ReadableRecords['scan'] = (...range) => new CoveredRecords(stored).scan(...range);

@@ -167,7 +167,11 @@ export class UndoModel {
       const isOnlyOwn = lifts.every(({ hides }) => hides!.every((each) => step.hides!.includes(each)));
       return this.#shown === undefined && lifts.includes(step) && isOnlyOwn ? { row, isOfInsert, lifts } : undefined;
     }
-    if (this.#shown !== row) return undefined;
+    // An edit is reverted also if a refusal has left its row under an own delete that had not seen the edit.
+    const isEarlierDelete = (mark: Batch): boolean =>
+      mark.user === step.user && mark.row === row && this.#all.indexOf(mark) < this.#all.indexOf(step);
+    const isLateEdit = this.#shown === undefined && step.writes !== undefined && this.#marks.some(isEarlierDelete);
+    if (this.#shown !== row && !isLateEdit) return undefined;
     const batches = this.#batches;
     const at = batches.indexOf(step);
     const theirs = batches

@@ -202,6 +202,8 @@ export class ValueCompensations {
       this.#engine.marks.coverAt(preJoinState.path)?.deletions.some(({ seen }) => seen.has(actor, n)) === true;
     return (entry, compensatingValue) => {
       const { original, causes = [] } = compensatingValue;
+      // A write leaves the values that a delete covers, so the sender still holds this one on purpose.
+      if (names.has(nameOf(entry)) && isDeleted(entry)) return false;
       const followed = causes.filter(hasWriterMovedOn);
       if (followed.length > 0) return !followed.every(isDeleted);
       const later = latest.filter((each) => mayHaveReplaced(each, entry, compensatingValue));
