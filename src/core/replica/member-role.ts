@@ -320,7 +320,6 @@ export class MemberRole implements RoleHooks {
   }
 
   joined(link: Link, records: readonly SentRecord[]): void {
-    this.rules.compensations.repeatRemovals(link, records);
     this.recovery.joined(records);
     this.#naming.store(link);
     for (const context of this.#parts.links.get(link.id)?.traces?.arrived(records) ?? [])

@@ -130,7 +130,12 @@ async function expectSpaces({ entries, files, values }: SpacesFixture): Promise<
 
 /** Each feature reads what it read then, both stores pass verification, and an import of the export loses nothing. */
 async function expectFeatures(fixture: FeaturesFixture): Promise<void> {
-  expect(featuresIn(fixture)).toMatchObject(fixture.reads);
+  // Nothing reads the clock of a purge any more. The flag beside it is converted (src/api/store/features/old-trash.ts).
+  const {
+    rows: { purge: _, ...rows },
+    ...reads
+  } = fixture.reads as { rows: { purge?: object } };
+  expect(featuresIn(fixture)).toMatchObject({ ...reads, rows });
   for (const entries of [fixture.member, fixture.leaf]) {
     const stored = new StrictStore();
     load(stored, entries);
@@ -453,7 +458,7 @@ describe('the folders of released versions', () => {
         rules: [{ name: 'projects', trash: { retentionMs: time }, uniques: [['name']] }, { name: 'tasks' }],
         push: [{ spaces: 'team:' }],
       },
-      rows: { trashedMs: time, notes: [{ seenMs: time }, { seenMs: time }], purge: { isLost: false }, isDefault: true },
+      rows: { trashedMs: time, notes: [{ seenMs: time }, { seenMs: time }], isDefault: true },
       retries: {
         dots: expect.arrayContaining(ids),
         attempts: [{ acceptsOtherRequest: false, additions: [{ amount: 2 }] }],

@@ -288,12 +288,9 @@ function lateAdditionIn(world: World, member: WireNode, leaf: WireNode): object 
 }
 
 function rowsIn({ data, replica: { engine, trashNotes } }: WireNode): object {
-  const flags = engine.read(mapOf('projects/cellar') + PURGED_SUFFIX).entries;
-  const seen = trashNotes!.clocks.seenBy(flags);
   return {
     trashedMs: data.map('projects/garden').get(TRASHED),
     notes: trashNotes!.page('', 10).map((map) => ({ key: nameAt(map, 0), seenMs: trashNotes!.get(map)?.seenMs })),
-    purge: seen && { events: clockJson(seen.events), isLost: seen.isLost === true },
     isDefault: !engine.read(mapOf('tasks/dig') + suffixOf('size', 'register')).entries.some(isEntered),
   };
 }

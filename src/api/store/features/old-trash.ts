@@ -4,7 +4,7 @@
  *
  *     the row has                                            it gets
  *     a time in `~trashed`, whose retention is over          a closed delete, which covers it and all that cascades from it
- *     the flag `~purged`                                     a forced purge of all that cascades from it
+ *     the flag `~purged`                                     a final delete of all that cascades from it
  *
  * Until then the old mark hides the row and reserves its id (src/core/schema/row-records.ts). The row's *note* has the time
  * at which this member got that mark (src/core/replica/trash/trash-notes.ts).
@@ -96,10 +96,7 @@ function convert(
   const all = editsOfDelete(deleteSourceOf(host), cascade, stamp);
   // The fields that a purge has left are listed as unsaved by their devices.
   const edits = isPurged
-    ? [
-        ...addMark(key, { ...stamp, ...nothing, kind: 'erasing' }),
-        ...all.filter(({ path }) => keyPrefixOf(path) !== key),
-      ]
+    ? [...addMark(key, { ...stamp, ...nothing, kind: 'final' }), ...all.filter(({ path }) => keyPrefixOf(path) !== key)]
     : [...all, ...addMark(key, { ...stamp, ...nothing, kind: 'closure' })];
   // This bypasses the host, so that no undo history of the member's program records it.
   for (const slice of slicesOf(edits)) void space.node.write(slice);

@@ -109,7 +109,7 @@ export interface RowRules<F extends Fields> {
   readonly delete?: ((request: RowDelete<F>) => boolean | string) | undefined;
   /**
    * Asked about a restore that `delete` allows. Without it, the restore of another device's delete also needs `insert`, unless
-   * the collection has the option `trash`.
+   * the collection has the option `trash`. It is also asked if a user undoes their delete of a key under the row.
    */
   readonly restore?: ((request: RowRestore<F>) => boolean | string) | undefined;
 }
@@ -122,7 +122,7 @@ export interface RowRulesOptions {
 }
 
 const PARTICIPLES = { insert: 'inserted', update: 'changed', delete: 'deleted', restore: 'restored' } as const;
-const ERASES = 'This version of the app erases a row instead of deleting it. Update the app, and delete the row again.';
+const ERASES = 'Erasing a row could lose the work of others. Delete it through its collection, with an updated app.';
 
 const NO_CLAIMS: AppClaims = Object.freeze({});
 
@@ -151,6 +151,7 @@ export function rowRules<F extends Fields>(
       );
   const decoder = new RowDecoder(definition);
   return numberedRule<BatchRule>({
+    needsRestores: rules.restore !== undefined,
     definitions: [definition],
     keepIndexes,
     describeCollections: () => [describeCollection(definition, { isUnderAnyPrefix, hasRowRules: true })],
@@ -232,9 +233,9 @@ class RowChecker {
     if (asPurge !== true) return asPurge;
     const isMerge = existsAfter && row.changes.every((change) => change === idChange || !isRemoval(change));
     if (before !== null && !isMerge && idChange !== undefined && isRemoval(idChange)) {
-      if (!isTrashed(snapshotOf(this.#batch.reader.recordHost), row.definition, row.id)) return ERASES;
       const answer = this.#askDelete(row, before, 'erase');
       if (answer !== true) return answer;
+      if (!isTrashed(snapshotOf(this.#batch.reader.recordHost), row.definition, row.id)) return ERASES;
     }
     const actions = before !== null && existsAfter ? trashActionsOf(row) : [];
     for (const action of actions) {
@@ -264,7 +265,9 @@ class RowChecker {
     }
     const asRestore = !actions.includes('restore') || this.#askRestore(row, state, marking);
     if (asRestore !== true) return asRestore;
-    const others = row.changes.filter(({ path }) => nameAt(path, 0) !== row.key);
+    const others = row.changes.filter(
+      (change) => nameAt(change.path, 0) !== row.key && !this.#isRestoredKey(row, change),
+    );
     const goWithRow = !row.existsAfter && others.every(isRemoval);
     const asUpdate =
       others.length === 0 ||
@@ -281,6 +284,11 @@ class RowChecker {
     return (
       this.#definition.trash !== undefined || undone.every(this.#batch.isOwn) || this.#ask('insert', row, { after })
     );
+  }
+
+  /** A key under the row that the collection does not declare is deleted by itself, and so is restored by a copy. */
+  #isRestoredKey(row: ProposedRow, { path }: Change): boolean {
+    return this.#rules.restore !== undefined && nameAt(path, 0) !== row.key && this.#batch.isRestored?.(path) === true;
   }
 
   #askDelete(row: ProposedRow, before: RowState, action: RowDelete<Fields>['action']): unknown {
@@ -301,6 +309,8 @@ class RowChecker {
   #checkWrite(row: ProposedRow, after: RowState): unknown {
     const { before, idChange, happened } = row;
     const outcome = { after: after.row, ...(happened.length > 0 && { happened }) };
+    const isRestore = before !== null && row.changes.every((change) => this.#isRestoredKey(row, change));
+    if (isRestore && this.#ask('restore', row, { after: after.row, isExact: true }) === true) return true;
     if (before !== null) {
       const isRepeat = idChange !== undefined && row.keepsValues;
       const answer = isRepeat || this.#ask('update', row, { before: before.row, ...outcome, changed: row.changed });

@@ -187,7 +187,7 @@ class SchemaChecker implements BatchRule {
     if (kind === undefined) return `The schema has no entry for the key ${JSON.stringify(key)}.`;
     if (isRemoval(change) || change.undone !== undefined || (kind === 'undeclared' && this.#isSeedMarker(change)))
       return true;
-    if (kind === 'undeclared')
+    if (kind === 'undeclared' && batch.isRestored?.(change.path) !== true)
       return `The collection declares no document or files for the key ${JSON.stringify(key)}.`;
     if (kind === 'document' && !isOfDocument(change)) return `The key ${JSON.stringify(key)} takes only a document.`;
     if (kind === 'files' && !isOfFile(change, batch)) return `The key ${JSON.stringify(key)} takes only a file.`;

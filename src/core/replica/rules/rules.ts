@@ -91,8 +91,6 @@ export class Rules {
   readonly #parts: RulesParts;
   /** What members remember about their compensating writes. */
   readonly #notes: Notes;
-  /** Tells whether records read the same. */
-  readonly #digests: Digests;
   /** Tells leaves of their refused batches. */
   readonly #notices: Notices;
   /** Tells leaves of the additions that another member may have refused. */
@@ -148,7 +146,6 @@ export class Rules {
     this.restores = restores;
     this.#parts = parts;
     this.#notes = notes;
-    this.#digests = digests;
     this.#notices = notices;
     this.usage = usage;
     this.#unsettled = new Unsettled(core, linksTo);
@@ -171,7 +168,6 @@ export class Rules {
       inquiries,
       features,
       restores,
-      digests: this.#digests,
       notes: this.#notes,
       notices: this.#notices,
       holding: this.#holding,

@@ -318,13 +318,13 @@ export function* writesIn(batch: ProposedBatch): Generator<[Path, ProposedWrite]
  * stock.
  */
 function stockWriteOf(map: Path, ofStock: readonly StockChange[], batch: ProposedBatch): ProposedWrite {
-  const { reader, token, space, restoreOf } = batch;
+  const { reader, token, space, isRestored } = batch;
   const stored = reader.ledgerOf(map);
   const before = totalsIn(reader, stored, map);
   const after = totalsIn(reader.after, stored, map);
   const changes = ofStock.map(({ change }) => change);
   const hasHappened = after.happened > stored.happened || reliesOnStoredMark(reader, stored, map, changes);
-  const isRestore = changes.every(({ path, undone }) => restoreOf?.(path)?.isExact || undone?.every(batch.isOwn));
+  const isRestore = changes.every(({ path, undone }) => isRestored?.(path) || undone?.every(batch.isOwn));
   const growthOfSign = (sign: Line['sign']): number =>
     ofStock.reduce((sum, { change, line }) => sum + (line?.sign === sign ? Number(growthOf(change)) : 0), 0);
   return {

@@ -127,82 +127,67 @@ describe.each([undefined, 'team:7'])('in the space %s', (space) => {
     expect(await (await filesOf(bob).get(FILE))?.text()).toBe('pixels');
   });
 
-  test.each(['offline', 'online', 'without leftovers'])(
-    'a row returns after an edit that Ann had missed (%s)',
-    async (when) => {
-      const { bob, history, settle, setOnline, remove, outcome } = await start(space, RULES, {
-        allowsInexactRestores: true,
-      });
-      await setOnline(false);
-      await collection(bob, comments).update('c', { text: 'Rice', mood: 'glad', votes: { add: 2 }, tags: ['b', 'c'] });
-      await bob.synced();
-      await remove();
-      if (when !== 'offline') await setOnline(true).then(settle);
-      if (when === 'without leftovers') await bob.delete('comments/c').then(settle);
-      await history.undo();
-      await setOnline(true);
-      const edited = { text: 'Rice', mood: 'glad', votes: 7, tags: ['a', 'b', 'c'] };
-      expect(await outcome()).toEqual(when === 'without leftovers' ? ROW : { ...ROW, ...edited });
-    },
-  );
+  test.each(['offline', 'online'])('a row returns after an edit that Ann had missed (%s)', async (when) => {
+    const { bob, history, settle, setOnline, remove, outcome } = await start(space, RULES, {
+      allowsInexactRestores: true,
+    });
+    await setOnline(false);
+    await collection(bob, comments).update('c', { text: 'Rice', mood: 'glad', votes: { add: 2 }, tags: ['b', 'c'] });
+    await bob.synced();
+    await remove();
+    if (when !== 'offline') await setOnline(true).then(settle);
+    await history.undo();
+    await setOnline(true);
+    const edited = { text: 'Rice', mood: 'glad', votes: 7, tags: ['b', 'c'] };
+    expect(await outcome()).toEqual({ ...ROW, ...edited });
+  });
 });
 
 test.each([
-  [undefined, 'Not your name.'],
-  [() => false, 'Not your name.'],
+  [undefined, ROW],
   [() => 'Too late.', 'Too late.'],
-])('unless `restore` allows it, an undo is an insert (%#)', async (restore, reason) => {
+])('a user may undo their own delete, unless `restore` forbids it (%#)', async (restore, expected) => {
   const { history, remove, outcome } = await start(undefined, { ...RULES, restore });
   await remove();
   await history.undo();
-  expect(await outcome()).toBe(reason);
+  expect(await outcome()).toEqual(expected);
 });
 
 test.each([
-  ['ann', ROW],
-  ['cat', undefined],
-])('only the user who deleted a row can restore it, on any device (%s)', async (user, row) => {
-  const { open, bob, settle, remove, outcome } = await start(undefined);
-  const position = bob.map('comments/c').get('~order') as string;
+  ['bob', undefined, ROW],
+  ['cat', undefined, undefined],
+  ['cat', () => true, ROW],
+])("the restore of another user's delete needs `restore`, or else `insert` (%s, %#)", async (user, restore, row) => {
+  const { open, settle, remove, outcome } = await start(undefined, { ...RULES, restore });
   await remove().then(settle);
   const other = await open(user);
   await other.synced();
-  await other.batch(() => {
-    collection(other, comments).insert(ROW);
-    other.map('comments/c').set('~order', position);
-  });
+  await collection(other, comments).restore('c');
   await other.synced();
   expect(await outcome()).toEqual(row);
 });
 
-test('a restore is exact if the deleted values return as conflicts of a missed edit', async () => {
-  const { bob, history, settle, setOnline, remove, outcome } = await start(undefined);
-  const text = bob.map('comments/c').field('text').register();
-  await hostOf(bob).write([addValue(text.path, encodeValue('Jam'), 0)]);
-  await settle();
-  await setOnline(false);
-  await collection(bob, comments).update('c', { text: 'Rice' });
-  await bob.synced();
-  await remove();
-  await setOnline(true).then(settle);
-  await history.undo();
-  expect(await outcome()).toEqual({ ...ROW, text: 'Rice' });
-  expect(text.conflicts()).toEqual(['Rice', 'Jam', 'Tea']);
-});
-
 test.each([
-  [
-    { text: 'Rice', votes: { add: 2 } },
-    { ...ROW, text: 'Rice', votes: 7 },
-  ],
-  [{ tags: ['b'] }, 'Not your name.'],
-])('by default, a restore must keep the edit %o that Ann had missed', async (patch, expected) => {
-  const { bob, history, setOnline, remove, outcome } = await start(undefined);
-  await setOnline(false);
-  await collection(bob, comments).update('c', patch);
-  await bob.synced();
-  await remove();
-  await history.undo();
-  await setOnline(true);
-  expect(await outcome()).toEqual(expected);
+  ['insert and delete', 'Not your name.'],
+  ['update and delete', 'Not yours.'],
+  ['restore and update', 'Not yours.'],
+  ['delete and insert', 'Not your name.'],
+])('a batch that does both %s gets no value past the rules', async (kind, reason) => {
+  const { open, bob, settle, remove } = await start(undefined);
+  if (kind === 'restore and update') await remove().then(settle);
+  const cat = await open('cat');
+  await cat.synced();
+  const rows = collection(cat, comments);
+  const id = kind === 'insert and delete' ? 'new' : 'c';
+  const calls = {
+    insert: () => rows.insert({ ...ROW, id, text: 'Forged' }),
+    update: () => rows.update(id, { text: 'Forged' }),
+    delete: () => rows.delete(id),
+    restore: () => rows.restore(id),
+  };
+  const write = await cat.batch(() => kind.split(' and ').map((name) => calls[name as keyof typeof calls]()));
+  await expect(write.replicated({ copies: 1 })).rejects.toThrow(reason);
+  await settle();
+  await collection(bob, comments).restore('c');
+  expect(collection(bob, comments).query().get()).toEqual([ROW]);
 });

@@ -272,18 +272,20 @@ test('an edit that meets a delete is listed as unsaved, and a second delete is a
     await collection(leaf, todos).update('a', { title: 'Late' });
   };
   const ann = await offline(member, 'ann', write, () => Promise.all(['a', 'b'].map(collection(member, todos).delete)));
-  expect(await reasonsOf(ann)).toEqual([ROW_GONE]);
+  expect(await reasonsOf(ann)).toEqual(['The row was deleted.']);
   expect(refusedWrites(ann).get()).toContainEqual(expect.objectContaining({ value: 'Late' }));
-  expect([...member.keys(), ...ann.keys()]).toEqual([]);
+  await collection(member, todos).restore('a');
+  expect(collection(member, todos).get('a')?.title).toBe('Late');
 });
 
-test('a delete that meets an edit is a delete, and anybody may remove its leftovers', async () => {
+test('a delete that meets an edit is a delete, and others cannot take the edit out of the trash', async () => {
   const member = await withRow();
   const edit = (): unknown => collection(member, todos).update('a', { title: 'Concurrent' });
   const ann = await offline(member, 'root', (leaf) => collection(leaf, todos).delete('a'), edit);
   expect(refusedWrites(ann).get()).toEqual([]);
-  expect(member.map('todos/a').toObject()).toEqual({ title: 'Concurrent', '~edited': true });
-  expect(await answerTo(clientOf(member, 'bob').key('todos/a').delete())).toBe('ok');
+  await answerTo(clientOf(member, 'bob').map('todos/a').delete('title'));
+  await collection(member, todos).restore('a');
+  expect(collection(member, todos).get('a')?.title).toBe('Concurrent');
 });
 
 test('an insert with a taken id is also an update of that row', async () => {
@@ -423,7 +425,7 @@ test('a document or file under a row is an update of that row', async () => {
   expect(new Set(changes)).toEqual(new Set(['/photo', '/', '/body']));
 });
 
-test('undoing a delete is an insert, and undoing an insert is a delete', async () => {
+test('`delete` validates the undo of a delete, and that of an insert', async () => {
   const asked: string[] = [];
   const ask = (name: string) => (): boolean => asked.push(name) > 0;
   const member = await openMember(
@@ -441,7 +443,7 @@ test('undoing a delete is an insert, and undoing an insert is a delete', async (
     await step();
     await ann.synced();
   }
-  expect(asked).toEqual(['insert', 'update', 'delete', 'insert', 'update', 'delete']);
+  expect(asked).toEqual(['insert', 'update', 'delete', 'delete', 'update', 'delete']);
   expect(refusedWrites(ann).get()).toEqual([]);
 });
 

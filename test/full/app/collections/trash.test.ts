@@ -1,10 +1,10 @@
-/** The trash: what it hides, how rules validate it, and how members purge it. The daily delete-model.test.ts has stories of two users. */
+/** Deleted rows: what a delete hides, how rules validate it, and how members purge it. */
 import 'fake-indexeddb/auto';
 import { writeFile } from 'node:fs/promises';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import * as Y from 'yjs';
-import { Clock } from '../../../../crdts/causality/clock.ts';
+import { Clock, clockOf } from '../../../../crdts/causality/clock.ts';
 import type { Actor } from '../../../../crdts/causality/dot.ts';
 import { Engine } from '../../../../crdts/engine/engine.ts';
 import { ID_SUFFIX, PURGED_SUFFIX, suffixOf } from '../../../../crdts/rows/row-layout.ts';
@@ -21,13 +21,14 @@ import {
   rowRules,
   schemaRule,
   unique,
+  counter,
+  set,
 } from '../../../../src/app/collections/index.ts';
 import { OrphanRows } from '../../../../src/app/collections/orphans/orphan-rows.ts';
 import { HearsayProvider } from '../../../../src/app/documents/yjs.ts';
 import { filesOf } from '../../../../src/app/files/index.ts';
 import { undoHistory } from '../../../../src/app/live/index.ts';
 import { hostOf } from '../../../../crdts/handles/host-owner.ts';
-import { PURGE_CLOCKS, PurgeClocks } from '../../../../src/core/replica/trash/purge-clocks.ts';
 import { mapAt } from '../../../../src/core/schema/row-records.ts';
 import { RewriteBudget } from '../../../../src/core/sync/validation/rewrite-budget.ts';
 import { BATCH_OPERATIONS_MAX } from '../../../../src/runtime/node/limits.ts';
@@ -41,6 +42,13 @@ import { fakeLocalStorage } from '../../../support/browser/local-storage.ts';
 import { type Proxy, startProxy } from '../../../support/network/proxy.ts';
 import { spacesOption } from '../../../support/features/spaces.ts';
 import { afterEachTidy, codeThrown, later, openStore, temporaryDir, until } from '../../../support/stores.ts';
+import { keyRange, nameAt, keyPrefix } from '../../../../crdts/encoding/path.ts';
+import { accessOf } from '../../../../src/api/access/contract.ts';
+import { hasLiveEntry } from '../../../../crdts/records/record.ts';
+import { addMark } from '../../../../crdts/deletes/mark.ts';
+import { DELETES_OF_AN_ID_MAX } from '../../../../src/core/replica/trash/purger.ts';
+import { removalsUnder } from '../../../../crdts/handles/host.ts';
+import { turnOn } from '../../../../crdts/types/toggle.ts';
 
 Object.assign(globalThis, { localStorage: fakeLocalStorage(), WebSocket });
 afterEachTidy();
@@ -85,7 +93,15 @@ async function fill(store: Store, taskCount = 2): Promise<void> {
   await plain('pins').insert({ id: 'pin', project: 'p' });
 }
 const REST = ['pins/pin', 'projects/q', 'tasks/other'];
-const isPurged = (store: Pick<Store, 'keys'>): boolean => [...store.keys()].join() === REST.join();
+
+/** The keys that have a value or a mark on the disk, whether or not they are shown. */
+function storedKeys(store: Pick<Store, 'keys'>): string[] {
+  const { start, end } = keyRange('');
+  const records = [...accessOf(store).shared.replica!.records(start, end)];
+  return [...new Set(records.flatMap(([path, { entries }]) => (hasLiveEntry(entries, 0) ? nameAt(path, 0) : [])))];
+}
+const isPurged = (store: Pick<Store, 'keys'>): boolean => storedKeys(store).join() === REST.join();
+const FORCE = { force: true };
 
 const yes = () => true;
 const rulesOf = (schema: Schema, other: object = {}) =>
@@ -122,7 +138,7 @@ describe.each(['with', 'without'])('in one store, %s its indexes', (how) => {
     return { store, ...tables };
   }
 
-  test('a delete writes one mark, which hides the row and all below it until a restore or an undo', async () => {
+  test('a delete hides the row and all below it until a restore or an undo', async () => {
     const { store, projects, tasks, comments, pins } = await open();
     const values = [
       projects.query({ include: { n: childCount(SCHEMA.tasks) } }).ids,
@@ -135,7 +151,8 @@ describe.each(['with', 'without'])('in one store, %s its indexes', (how) => {
     const shown = () => values.map((value) => value.get());
     const [before, hidden] = [shown(), [['q'], ['other'], 1, 0, 0]];
     const history = undoHistory(store, { groupMs: 0 });
-    expect((await projects.delete('p')).dots).toHaveLength(1);
+    await projects.delete('p');
+    expect([...store.keys()]).toEqual(REST);
     expect([shown(), tasks.count().get(), projects.count().get()]).toEqual([hidden, 1, 1]);
     expect([projects.get('p'), projects.editable('p', 'name').get(), pins.get('pin')?.project]).toEqual([
       undefined,
@@ -167,20 +184,31 @@ describe.each(['with', 'without'])('in one store, %s its indexes', (how) => {
     expect([listed(), tasks.query().ids.get()]).toEqual([['t0'], ['other', 't1']]);
   });
 
-  test('a trashed row keeps its id and its unique value, and takes no new children', async () => {
-    const { projects, tasks } = await open();
+  test('a deleted row frees its id and its unique value, and takes no new children', async () => {
+    const { projects, tasks, pins } = await open();
     await projects.delete('p');
-    expect(() => projects.insert({ name: 'p' })).toThrow('a row in the trash has this value');
-    expect(() => projects.insert({ id: 'p' })).toThrow('is in the trash');
     expect([codeThrown(() => tasks.insert({ project: 'p' })), projects.getBy('name', 'p')]).toEqual([
       'InvalidRow',
       undefined,
     ]);
-    await tasks.update('t0', { project: 'q' });
-    expect(tasks.query().ids.get()).toEqual(['other', 't0']);
+    await projects.insert({ id: 'r', name: 'p' });
+    expect(() => projects.restore('p')).toThrow('another row has this value');
+    expect(tasks.count().get()).toBe(1);
+    await projects.insert({ id: 'p', name: 'new' });
+    expect([tasks.count().get(), pins.get('pin')?.project, projects.trashed.get()]).toEqual([1, undefined, []]);
+    await projects.delete('p');
+    await projects.restore('p');
+    expect([projects.get('p')?.name, tasks.count().get()]).toEqual(['new', 1]);
   });
 
-  test('a purge is final, and the store removes the children, documents and files', async () => {
+  test('a row cannot return under a missing parent, or by itself if it went with one', async () => {
+    const { projects, tasks } = await open();
+    await tasks.delete('t0');
+    await projects.delete('p');
+    expect([codeThrown(() => tasks.restore('t0')), (await tasks.restore('t1')).dots]).toEqual(['InvalidRow', []]);
+  });
+
+  test('a purge erases the row with its documents, and with force also its children and their files', async () => {
     const { store, projects, pins } = await open(250);
     await store.register('projects/p/body').set('text');
     await filesOf(store).put('tasks/t1/files/a', Uint8Array.of(1));
@@ -189,15 +217,48 @@ describe.each(['with', 'without'])('in one store, %s its indexes', (how) => {
     await projects.delete('p');
     expect(codeThrown(() => store.batch(() => projects.purge('p')))).toBe('InvalidOption');
     void projects.purge('p');
-    expect([codeThrown(() => projects.restore('p')), codeThrown(() => projects.insert({ id: 'p' }))]).toEqual([
+    expect(
+      accessOf(store)
+        .shared.replica!.read(mapAt('projects/p') + suffixOf('name', 'register'))
+        .entries.map(({ kind }) => kind),
+    ).not.toContain('live');
+    expect([codeThrown(() => projects.restore('p')), projects.trashed.get(), history.undo()]).toEqual([
       'NotFound',
-      'RowExists',
+      [],
+      undefined,
     ]);
+    await until(() => !storedKeys(store).includes('projects/p/body'));
+    expect(storedKeys(store)).toContain('tasks/t1/files/a');
+    await projects.purge('p', FORCE);
     await until(() => isPurged(store));
-    expect([history.undo(), store.map('pins/pin').has('project')]).toEqual([undefined, false]);
     await projects.insert({ id: 'p', name: 'p' });
     expect(pins.get('pin')?.project).toBeUndefined();
   });
+});
+
+test('a batch deletes what it has written before, and keeps what it writes after', async () => {
+  const store = await openStore();
+  const rows = collection(store, defineCollection('rows', { votes: counter(), tags: set<string>() }));
+  await store.batch(() => {
+    rows.insert({ id: 'a', votes: 5, tags: ['old'] });
+    rows.update('a', { votes: { add: 1 } });
+    rows.delete('a');
+    expect(rows.get('a')).toBeUndefined();
+    rows.insert({ id: 'a', votes: 2, tags: ['new'] });
+    expect(rows.get('a')).toEqual({ id: 'a', votes: 2, tags: ['new'] });
+  });
+  await rows.update('a', { votes: { add: 1 } });
+  expect(rows.get('a')).toEqual({ id: 'a', votes: 3, tags: ['new'] });
+});
+
+test('an id that is deleted again and again keeps only its last deletes', async () => {
+  const store = await openStore();
+  const rows = collection(store, defineCollection('rows', { n: 0 }));
+  for (let n = 0; n < 3 * DELETES_OF_AN_ID_MAX; n++) await Promise.all([rows.insert({ id: 'a', n }), rows.delete('a')]);
+  const values = () => accessOf(store).shared.replica!.read(mapAt('rows/a') + suffixOf('n', 'register')).entries;
+  await until(() => values().filter(({ kind }) => kind === 'live').length === DELETES_OF_AN_ID_MAX);
+  await rows.restore('a');
+  expect(rows.get('a')).toEqual({ id: 'a', n: 3 * DELETES_OF_AN_ID_MAX - 1 });
 });
 
 test('rows that their device has purged before it synced are not listed as unsaved', async () => {
@@ -210,14 +271,7 @@ test('rows that their device has purged before it synced are not listed as unsav
     void comments.insert({ task: `t${at}` });
   }
   await projects.delete('p');
-  await projects.purge('p');
-  const refresh = Reflect.get(LocalSpace.prototype, 'refresh');
-  // The device sees each slice, but is never in sync at the moment when it looks.
-  vi.spyOn(OrphanRows.prototype, 'markSaved').mockImplementation(() => {});
-  vi.spyOn(LocalSpace.prototype, 'refresh').mockImplementation(async function (this: LocalSpace, ...args) {
-    await ann.synced();
-    return refresh.apply(this, args);
-  });
+  await projects.purge('p', FORCE);
   proxy.mend();
   await until(() => isPurged(member) && isPurged(ann));
   expect(listedOn(ann)).toEqual([]);
@@ -235,6 +289,8 @@ test('a delete has no limit on children, and neither the list of the trash nor a
   const first = reading(store, () => tasks.query({ orderBy: 'rank', limit: 1 }).ids.get());
   expect(first.result).toEqual(['other']);
   expect(first.rowCount).toBeLessThanOrEqual(2);
+  await store.batch(() => projects.restore('p'));
+  await until(() => tasks.count().get() === 3_000);
 });
 
 test('purgeMany takes only the given rows of the trash, in few batches, and notifies once', async () => {
@@ -246,18 +302,20 @@ test('purgeMany takes only the given rows of the trash, in few batches, and noti
   later(tasks.trashed.subscribe(listener));
   expect(tasks.trashed.get()).toHaveLength(250);
   listener.mockClear();
-  const purged = tasks.purgeMany([...ids.slice(1), 't1', 'other', 'absent']);
+  const purged = tasks.purgeMany([...ids.slice(1), 't1', 'other', 'absent'], FORCE);
   expect(listener).toHaveBeenCalledTimes(1);
   expect(tasks.trashed.get().map(({ row }) => row.id)).toEqual(['t0']);
   expect(await purged).toHaveLength(3);
-  await eventually(() => expect([...member.keys('comments/')]).toEqual(['comments/c0']));
+  await eventually(() =>
+    expect(storedKeys(member).filter((key) => key.startsWith('comments/'))).toEqual(['comments/c0']),
+  );
   expect(tasks.get('other')).toBeDefined();
   expect(listedOn(ann)).toEqual([]);
   expect(codeThrown(() => tasks.purgeMany('t0' as never))).toBe('InvalidOption');
   expect(codeThrown(() => ann.batch(() => void tasks.purgeMany(['t0'])))).toBe('InvalidOption');
 });
 
-test('purgeMany splits rows that are too large for one batch', async () => {
+test('a purge takes rows that are too large for one batch', async () => {
   const store = await openStore();
   const rows = collection(store, defineCollection('wide', {}, { trash: { retentionMs: DAY_MS } }));
   const ids = ['a', 'b', 'c'];
@@ -266,16 +324,16 @@ test('purgeMany splits rows that are too large for one batch', async () => {
     for (let at = 0; at < 0.4 * BATCH_OPERATIONS_MAX; at++) void store.map(`wide/${id}`).set(`f${at}`, 1);
     await rows.delete(id);
   }
-  expect(await rows.purgeMany(ids)).toHaveLength(3);
-  expect([...store.keys()]).toEqual([]);
+  await rows.purgeMany(ids);
+  await until(() => storedKeys(store).length === 0);
 });
 
-test('a wrong option, and the calls of a trash without one, are errors', async () => {
+test('a wrong option is an error', async () => {
   for (const trash of [true, null, {}, { retentionMs: -1 }, { retentionMs: '30d' }])
     expect(codeThrown(() => defineCollection('a', {}, { trash } as never))).toBe('InvalidOption');
   const { comments } = tablesOf(await openStore());
-  for (const call of [() => comments.trashed, () => comments.restore('a'), () => comments.purge('a')])
-    expect(call).toThrow('has no trash');
+  expect(codeThrown(() => comments.purge('a', { forced: true } as never))).toBe('InvalidOption');
+  expect(codeThrown(() => comments.restore('a'))).toBe('NotFound');
 });
 
 describe.each([
@@ -292,41 +350,38 @@ describe.each([
     await resultOf(his.projects.delete('p'));
     proxy.mend();
     await filesOf(ann).put('tasks/t0/files/a', Uint8Array.of(1));
-    await until(() => hers.projects.trashed.get().length === 1 && ann.status().device?.isSaved === true);
+    await until(() => hers.projects.trashed.get().length === 1 && listedOn(ann).length === 2);
     expect(await resultOf(hers.projects.restore('p'))).toBe('accepted');
     await until(() => his.comments.get('late') !== undefined && bob.has('tasks/t0/files/a'));
-    expect([his.tasks.get('t0')?.title, member.has('projects/p/body'), listedOn(ann)]).toEqual(['Mate', true, []]);
+    await eventually(() =>
+      expect([his.tasks.get('t0')?.title, member.has('projects/p/body'), listedOn(ann)]).toEqual(['Mate', true, []]),
+    );
   });
 
-  test.each(['tasks', 'comments'])('one of the %s that arrives during a purge is listed as unsaved', async (name) => {
-    const { member, proxy, ann, bob } = await setUp(validate, 150);
+  test('a row that was moved out offline is saved with its children, also after a purge', async () => {
+    const { member, proxy, ann, bob } = await setUp(validate);
     const [hers, his] = [tablesOf(ann), tablesOf(bob)];
-    tablesOf(member);
     proxy.cut();
-    // Whatever the order of the purge, some of these tasks outlast its first slice.
-    const tasks = Array.from({ length: name === 'tasks' ? 0 : 150 }, (_, at) => `t${at}`);
-    if (name === 'tasks') await hers.tasks.insert({ id: 'late', title: 'An hour of work', project: 'p' });
-    for (const task of tasks) void hers.comments.insert({ id: `late-${task}`, task });
-    const late = name === 'tasks' ? ['late'] : tasks.map((task) => `late-${task}`).sort();
-    await ann.flush();
-    const refresh = Reflect.get(LocalSpace.prototype, 'refresh');
-    vi.spyOn(LocalSpace.prototype, 'refresh').mockImplementation(async function (this: LocalSpace, ...args) {
-      if ([...member.keys('tasks/')].length < 150) {
-        proxy.mend();
-        await ann.synced();
-        await until(() => ann.status().device?.isSaved === true || listedOn(ann).length > 0);
-      }
-      return refresh.apply(this, args);
-    });
+    await hers.tasks.update('t0', { project: 'q' });
+    await his.tasks.update('t0', { title: 'Mate' });
     await resultOf(his.projects.delete('p'));
-    await his.projects.purge('p');
-    await until(() => !member.has('projects/p') && [...member.keys('comments/c')].length === 0);
-    await until(() => listedOn(ann).length === late.length);
-    expect(listedOn(ann).sort()).toEqual(late.map((id) => `insert ${id}`));
-    expect([...member.keys(`${name}/late`)]).toHaveLength(validate === undefined ? late.length : 0);
-    const refused = refusedActions(ann, Object.values(SCHEMA));
-    await Promise.all(refused.get().map(({ id }) => refused.dismiss(id)));
+    await resultOf(his.projects.purge('p'));
+    proxy.mend();
+    for (const { tasks, comments } of [hers, his, tablesOf(member)])
+      await eventually(() => expect([tasks.get('t0')?.title, comments.query().ids.get()]).toEqual(['Mate', ['c0']]));
+    await eventually(() => expect([listedOn(ann), listedOn(bob)]).toEqual([[], []]));
+  });
+
+  test('work that arrives after a forced purge is listed as unsaved', async () => {
+    const { member, proxy, ann, bob } = await setUp(validate);
+    const [hers, his] = [tablesOf(ann), tablesOf(bob)];
+    proxy.cut();
+    await hers.comments.insert({ id: 'late', task: 't0' });
+    await resultOf(his.projects.delete('p'));
+    await his.projects.purge('p', FORCE);
     await until(() => isPurged(member));
+    proxy.mend();
+    await eventually(() => expect(listedOn(ann)).toEqual(['insert late']));
   });
 
   test('the undo of a delete stands although an earlier edit of the row is refused', async () => {
@@ -376,7 +431,7 @@ describe.each([
     proxy.cut();
     await (how === 'undo' ? history.undo() : hers.projects.restore('p'));
     await hers.tasks.delete('t0');
-    await resultOf(his.projects.purge('p'));
+    await resultOf(his.projects.purge('p', FORCE));
     await until(() => isPurged(member));
     const counts: number[] = [];
     hers.tasks.count().subscribe((count) => counts.push(count));
@@ -387,250 +442,42 @@ describe.each([
   });
 });
 
-describe('work that arrives under a purged row stays for its device', () => {
-  const LEFT = ['comments/late', 'pins/pin', 'projects/q', 'tasks/late', 'tasks/other', 'tasks/t1'];
-  const urlOf = ({ port }: Store): string => `ws://127.0.0.1:${port}`;
-  const openAnn = (dir: string, url: string) => openStore({ dir, role: 'leaf', join: [url], token: tokenOf('ann') });
-  const liveRecordsIn = (store: Store, { start, end }: typeof PURGE_CLOCKS) =>
-    [...hostOf(store).context!.observed!.engine.records(start, end)].filter(([, { entries }]) =>
-      entries.some(({ kind }) => kind === 'live'),
-    );
-  const hasFlags = (store: Store): boolean => [...store.keys()].some((each) => store.map(each).has('~purged'));
-
-  /** Returns the directory of Ann's device, which has worked below the project and has not sent that. */
-  async function workOffline(proxy: Proxy): Promise<string> {
-    const dir = temporaryDir();
-    const ann = await openAnn(dir, proxy.url);
-    await ann.synced();
-    proxy.cut();
-    await until(() => ann.status().links.length === 0);
-    const { tasks, comments } = tablesOf(ann);
-    await tasks.insert({ id: 'late', title: 'An hour of work', project: 'p' });
-    await comments.insert({ id: 'late', task: 't0' });
-    await tasks.update('t1', { title: 'Mate', rank: 7 });
-    await ann.close();
-    proxy.mend();
-    return dir;
-  }
-
-  /** The device closes before it looks at its rows. */
-  async function upload(dir: string, member: Store): Promise<void> {
-    expect(member.has('tasks/late')).toBe(false);
-    const ann = await openAnn(dir, urlOf(member));
-    await until(() => member.map('tasks/t1').get('title') === 'Mate');
-    await ann.close();
-  }
-
-  async function expectHandedBack(dir: string, member: Store): Promise<void> {
-    await until(() => !hasFlags(member));
-    expect([...member.keys()]).toEqual(LEFT);
-    expect(member.map('tasks/t1').toObject()).toEqual({ title: 'Mate', rank: 7, '~edited': true });
-    const ann = await openAnn(dir, urlOf(member));
-    tablesOf(ann);
-    await until(() => listedOn(ann).length === 3);
-    expect(listedOn(ann).sort()).toEqual(['insert late', 'insert late', 'update t1']);
-    const refused = refusedActions(ann, Object.values(SCHEMA));
-    await Promise.all(refused.get().map(({ id }) => refused.dismiss(id)));
-    // A collection removes the leftovers that it reads, once the end of the purge has reached the device.
-    await until(() => !hasFlags(ann));
-    tablesOf(ann).tasks.get('t1');
-    await until(() => isPurged(member) && liveRecordsIn(member, PURGE_CLOCKS).length === 0);
-  }
-
-  test.each(['stayed', 'was away'])('while the purge waits, and the member that %s carries it out', async (who) => {
-    const dirs = [temporaryDir(), temporaryDir()] as const;
-    const one = await openProxied({ dir: dirs[0], key });
-    const two = await openProxied({ dir: dirs[1], key, join: [one.proxy.url] });
-    await until(() => [one, two].every(({ member }) => member.status().members.length === 2));
-    // The holder with the lower id has the first turn.
-    const isOneFirst = one.member.status().node < two.member.status().node;
-    const [{ member, proxy }, away] = isOneFirst === (who === 'stayed') ? [one, two] : [two, one];
-    await away.member.close();
-    await fill(member);
-    tablesOf(member);
-    const dir = await workOffline(proxy);
-    const { projects } = tablesOf(await openLeaf(proxy.url, { token: tokenOf('bob') }));
-    await projects.delete('p');
-    await resultOf(projects.purge('p'));
-    await upload(dir, member);
-    tablesOf(await openMember({ dir: dirs[away === one ? 0 : 1], key, join: [proxy.url] }));
-    await expectHandedBack(dir, member);
-  });
-
-  test.each(['a call', 'the retention'])('while a purge by %s is interrupted', async (cause) => {
-    const options = { dir: temporaryDir(), key };
-    const { member: first, proxy } = await openProxied(options);
-    await fill(first, 150);
-    const dir = await workOffline(proxy);
-    const refresh = Reflect.get(LocalSpace.prototype, 'refresh');
-    const stalled = new Promise<void>((resolve) =>
-      vi.spyOn(LocalSpace.prototype, 'refresh').mockImplementation(async function (this: LocalSpace, ...args) {
-        if (first.map('tasks/t0').has('id')) return refresh.apply(this, args);
-        resolve();
-        throw new Error('The member stops after its first slice.');
-      }),
-    );
-    const { projects } = tablesOf(first, cause === 'a call' ? SCHEMA : define(0));
-    await projects.delete('p');
-    if (cause === 'a call') await projects.purge('p');
-    await stalled;
-    await first.close();
-    vi.restoreAllMocks();
-    // Without the schema, nothing goes on.
-    const member = await openMember(options);
-    expect(['projects/p', 'tasks/t0'].map((each) => member.map(each).has('~purged'))).toEqual([true, true]);
-    await upload(dir, member);
-    tablesOf(member);
-    await expectHandedBack(dir, member);
-  });
-
-  test('also if a device that was offline repeats the purge', async () => {
-    const { member, proxy } = await openProxied({ key });
-    await fill(member);
-    const dir = await workOffline(proxy);
-    const bob = await openLeaf(proxy.url, { token: tokenOf('bob') });
-    const { projects } = tablesOf(bob);
-    await resultOf(projects.delete('p'));
-    proxy.cut();
-    const result = resultOf(projects.purge('p'));
-    tablesOf(member, define(0));
-    await until(() => isPurged(member));
-    await upload(dir, member);
-    proxy.mend();
-    expect(await result).toBe('accepted');
-    await expectHandedBack(dir, member);
-  });
-
-  /** Purges the project on a member that does not know the schema, so that its children stay for now. */
-  async function beginPurge(member: Store): Promise<void> {
-    await member.batch(() => [member.delete('projects/p'), member.map('projects/p').field('~purged').flag().enable()]);
-  }
-
-  test('so do a file and an addition, but not the earlier ones', async () => {
-    const { member, ann, bob } = await setUp(undefined);
-    const change = async (store: Store, name: string, amount: number): Promise<void> => {
-      const row = store.map('tasks/t0');
-      await filesOf(store).put(`tasks/t0/files/${name}`, Uint8Array.of(1));
-      await store.batch(() => [row.field('views').counter().add(amount), row.field('~edited').flag().enable()]);
-      await store.synced();
-      await until(() => member.has(`tasks/t0/files/${name}`));
-    };
-    await change(bob, 'early', 10);
-    await beginPurge(member);
-    await change(ann, 'late', 1);
-    tablesOf(member);
-    await until(() => !hasFlags(member));
-    expect([...member.keys('tasks/t')]).toEqual(['tasks/t0', 'tasks/t0/files/late']);
-    expect(member.map('tasks/t0').toObject()).toEqual({ views: 1, '~edited': true });
-  });
-
-  test('also if the clock is too large for one value', async () => {
-    const member = await openMember();
-    await fill(member);
-    const { engine } = hostOf(member).context!.observed!;
-    const gaps = new Clock();
-    for (let n = 1; n < 1_200_000; n += 2) gaps.add('somebody' as Actor, n);
-    engine.complete(gaps);
-    await beginPurge(member);
-    await member.batch(() => [
-      member.map('tasks/late').set('id', 'late'),
-      member.map('tasks/late').set('project', 'p'),
-    ]);
-    tablesOf(member);
-    await until(() => !hasFlags(member));
-    expect([...member.keys('tasks/')]).toEqual(['tasks/late', 'tasks/other']);
-  });
-
-  test('a repeated purge does not cut short one that waits', async () => {
-    const { member, proxy, ann } = await setUp(undefined);
-    const { projects } = tablesOf(ann);
-    await resultOf(projects.delete('p'));
-    proxy.cut();
-    const result = resultOf(projects.purge('p'));
-    await beginPurge(member);
-    proxy.mend();
-    await result;
-    tablesOf(member);
-    await until(() => !hasFlags(member));
-    expect([...member.keys()]).toEqual(REST);
-  });
-
-  test('a device pays for the clocks of its purges, and waits while its budget is spent', async () => {
-    const { member, ann } = await setUp(undefined);
-    const gaps = new Clock();
-    for (let n = 1; n < 10_000; n += 2) gaps.add('somebody' as Actor, n);
-    hostOf(member).context!.observed!.engine.complete(gaps);
-    const charge = vi.spyOn(RewriteBudget.prototype, 'chargeForPurge');
-    await resultOf(ann.map('outside').field('~purged').flag().enable());
-    await resultOf(tablesOf(ann).projects.delete('p'));
-    await resultOf(tablesOf(ann).projects.purge('p'));
-    expect(charge.mock.calls.map(([bytes]) => bytes > 10_000)).toEqual([false, true]);
-
-    let nowMs = 0;
-    const budget = new RewriteBudget(new Map(), 'ann', () => nowMs);
-    const allowed = () =>
-      [ID_SUFFIX, PURGED_SUFFIX].map((path) => budget.allows([{ path, entries: [], causalContext: null }]));
-    budget.chargeForPurge(4_000_000);
-    expect(allowed()).toEqual([true, false]);
-    nowMs += 2_000;
-    expect(allowed()).toEqual([true, true]);
-  });
-
-  test.each([
-    ['a clock is missing', 'vpk', removeRecord],
-    ['a clock is malformed', 'vpk', (path: string) => overwrite(path, Uint8Array.of(255), 0)],
-    ["a flag's record is malformed", 'vpf', (path: string) => overwrite(path, Uint8Array.of(255), 0)],
-  ])('if %s, the purge ends with a warning, and leaves the children', async (_, kind, damage) => {
-    const warn = vi.fn();
-    const member = await openMember({ logger: { debug() {}, info() {}, warn, error() {} } });
-    await fill(member);
-    await beginPurge(member);
-    const paths = liveRecordsIn(member, PURGE_CLOCKS).map(([path]) => path);
-    await hostOf(member).write(paths.filter((path) => path.includes(kind)).map(damage));
-    tablesOf(member);
-    await until(() => !hasFlags(member) && liveRecordsIn(member, PURGE_CLOCKS).length === 0);
-    expect(warn).toHaveBeenCalledWith({ key: 'projects/p' }, expect.stringContaining('clock of a purge'));
-    expect(member.has('tasks/t0')).toBe(true);
-  });
-
-  test('a member that stops just after a purge removes its clock at the next start', async () => {
-    const dir = temporaryDir();
-    const first = await openMember({ dir });
-    await fill(first);
-    vi.spyOn(PurgeClocks.prototype, 'unused').mockReturnValue([]);
-    await beginPurge(first);
-    tablesOf(first);
-    await until(() => isPurged(first));
-    await first.close();
-    vi.restoreAllMocks();
-    const member = await openMember({ dir });
-    await until(() => liveRecordsIn(member, PURGE_CLOCKS).length === 0);
-  });
-
-  test('a reference that a refusal has brought back is not such work', async () => {
-    const { member, proxy, ann } = await setUp(() => 'No moves.');
-    proxy.cut();
-    const result = resultOf(tablesOf(ann).tasks.update('t0', { project: 'q' }));
-    await beginPurge(member);
-    proxy.mend();
-    expect(await result).toContain('No moves.');
-    tablesOf(member);
-    await until(() => !hasFlags(member));
-    expect([...member.keys()]).toEqual(REST);
-  });
-
-  test('a flag that an earlier release has accepted has no clock, and takes all children', async () => {
-    const member = await openMember();
-    await fill(member);
-    vi.spyOn(PurgeClocks.prototype, 'added').mockImplementationOnce(() => {});
-    await beginPurge(member);
-    expect(liveRecordsIn(member, PURGE_CLOCKS)).toEqual([]);
-    tablesOf(member);
-    await until(() => isPurged(member));
-  });
+test('the value that a refusal brings back goes with the delete that followed the refused edit', async () => {
+  const { member, proxy, ann } = await setUp(rulesOf(SCHEMA, { projects: { update: () => 'No.' } }));
+  const { projects } = tablesOf(ann);
+  await tablesOf(member).projects.update('p', { owner: 'bob' });
+  await until(() => projects.get('p')?.owner === 'bob');
+  proxy.cut();
+  await projects.update('p', { owner: 'ann' });
+  await projects.delete('p');
+  const result = resultOf(projects.insert({ id: 'p', name: 'new' }));
+  proxy.mend();
+  expect(await result).toBe('accepted');
+  await eventually(() =>
+    expect([ann, member].map((each) => tablesOf(each).projects.get('p')?.owner)).toEqual(['', '']),
+  );
 });
 
-test('the delete rule validates the whole trash, and the hidden rows keep their own rules', async () => {
+test.each([
+  ['hides a row as the child of another one', 'tasks/other', 'projects/p', 'Not yours.'],
+  ['hides the document of a row that stays', 'projects/q/body', 'projects/q', 'Not yours.'],
+  ['lists future events', 'comments/c0', undefined, 'lacks'],
+])('rules refuse a mark that %s', async (_, key, parent, reason) => {
+  const no = () => 'Not yours.';
+  const { member, ann } = await setUp(rulesOf(SCHEMA, { tasks: { delete: no }, projects: { update: no } }));
+  await member.register('projects/q/body').set('text');
+  await until(() => ann.has('projects/q/body'));
+  const { start, end } = keyRange(`${key}\ufdd0`);
+  const seen = clockOf([...accessOf(ann).scan(start, end)].flatMap(([, entries]) => entries));
+  if (parent === undefined) for (const actor of [...seen.actors()]) seen.add(actor, 1, 2 ** 30);
+  const mark = { kind: 'open', id: 'x', atMs: 0, retentionMs: 0, totals: [] } as const;
+  const above = parent === undefined ? [] : addMark(keyPrefix(parent), { ...mark, seen: new Clock() });
+  const edits = [...above, ...addMark(keyPrefix(key), { ...mark, seen, parent: parent && keyPrefix(parent) })];
+  expect(await resultOf(accessOf(ann).write(edits))).toContain(reason);
+  await until(() => ann.has(key) && member.has(key));
+});
+
+test('the delete rule validates the whole trash', async () => {
   const asked: unknown[] = [];
   const projects = {
     update: () => false,
@@ -641,7 +488,7 @@ test('the delete rule validates the whole trash, and the hidden rows keep their 
   expect(await resultOf(bob.map('projects/p').field('~purged').flag().enable())).toContain('purged');
   await bob.synced();
   expect(await resultOf(his.projects.delete('p'))).toBe('accepted');
-  for (const act of [() => his.projects.restore('p'), () => his.projects.purge('p'), () => his.comments.delete('c0')]) {
+  for (const act of [() => his.projects.restore('p'), () => his.projects.purge('p')]) {
     expect(await resultOf(act())).not.toBe('accepted');
     await until(() => his.projects.trashed.get().length === 1);
   }
@@ -703,7 +550,7 @@ test('a purge that meets a saved restore is refused, and two purges are both acc
     await his.projects.restore('p');
     await until(() => hers.tasks.count().get() === 3);
   }
-  await until(() => isPurged(member));
+  expect(tablesOf(member).projects.trashed.get()).toEqual([]);
 });
 
 test('a stale purge of a row without dependents is refused too', async () => {
@@ -724,7 +571,7 @@ test('a stale purge of a row without dependents is refused too', async () => {
   expect(refusedActions(ann, [todos]).get()).toMatchObject([{ rows: [{ id: 't', kind: 'purge' }] }]);
 });
 
-test('a delete of a row whose insert is refused leaves no mark, so the row can be entered again', async () => {
+test('a row whose insert is refused can be entered again after its delete', async () => {
   const { member, proxy, ann, bob } = await setUp(rulesOf(SCHEMA));
   const hers = tablesOf(ann).projects;
   proxy.cut();
@@ -761,45 +608,28 @@ test('a delete that reaches a member before its row waits for that row', async (
   await ann.refresh('other', { r: 1 });
   proxy.mend();
   expect(await result).toBe('accepted');
-  await until(() => other.has('projects/p'));
-  expect(tablesOf(other).projects.trashed.get()).toHaveLength(1);
-});
-
-test('a device cannot end a purge that waits for a member', async () => {
-  const options = { key, validate: rulesOf(SCHEMA) };
-  const member = await openMember(options);
-  const url = `ws://127.0.0.1:${member.port}`;
-  const other = await openMember({ ...options, join: [url] });
-  await fill(member);
-  await until(() => member.status().members.length === 2);
-  await other.close();
-  const ann = await openLeaf(url, { token: tokenOf('ann') });
-  const { projects } = tablesOf(ann);
-  await projects.delete('p');
-  expect(await resultOf(projects.purge('p'))).toBe('accepted');
-  expect(await resultOf(ann.delete('projects/p'))).toContain('still being purged');
-  expect(member.map('projects/p').has('~purged')).toBe(true);
-});
-
-test('members remove the part of a document that the purging device lacked', async () => {
-  const notes = defineCollection('notes', {}, { trash: { retentionMs: DAY_MS }, documents: ['text'] });
-  const { member, proxy } = await openProxied({ key, validate: schemaRule(notes) });
-  await collection(member, notes).insert({ id: 'n' });
-  const { delete: remove, purge } = collection(await openLeaf(proxy.url, { token: tokenOf('ann') }), notes);
-  proxy.cut();
-  await member.register('notes/n/text').set('unseen');
-  await Promise.all([remove('n'), purge('n')]);
-  proxy.mend();
-  await until(() => [...member.keys()].length === 0);
+  await until(() => tablesOf(other).projects.trashed.get().length === 1);
 });
 
 test('at a full quota, a user can delete, restore and purge', async () => {
   const member = await openMember({ key, validate: rulesOf(SCHEMA) });
   await fill(member);
   const { projects } = tablesOf(await openLeaf(`ws://127.0.0.1:${member.port}`, { token: tokenOf('ann', 1) }));
-  for (const call of [projects.delete, projects.restore, projects.delete, projects.purge])
+  for (const call of [projects.delete, projects.restore, projects.delete, (id: string) => projects.purge(id, FORCE)])
     expect(await resultOf(call('p'))).toBe('accepted');
   await until(() => isPurged(member));
+});
+
+test('deleted rows free their quota, and the oldest are purged beyond a second one', async () => {
+  const member = await openMember({ key });
+  const ann = await openLeaf(`ws://127.0.0.1:${member.port}`, { token: tokenOf('ann', 25_000) });
+  const notes = collection(ann, defineCollection('notes', { text: '' }));
+  const ids = Array.from({ length: 30 }, (_, at) => `n${String(at).padStart(2, '0')}`);
+  const writes = ids.flatMap((id) => [notes.insert({ id, text: 'x'.repeat(10_000) }), notes.delete(id)]);
+  expect(new Set(await Promise.all(writes.map(resultOf)))).toEqual(new Set(['accepted']));
+  await resultOf(notes.insert({ id: 'next', text: 'x'.repeat(10_000) }));
+  await until(() => storedKeys(member).length <= 3);
+  expect(storedKeys(member)).toContain('notes/n29');
 });
 
 test.each(['a follower tab', 'a leaf that has restarted'])(
@@ -845,228 +675,143 @@ test.each([false, true])('an undo leaves a concurrent restore standing (deleted 
 });
 
 describe('after the retention', () => {
-  const AT_ONCE = define(0);
   const realNow = Date.now;
-  const setClockAhead = (ms: number) => vi.spyOn(Date, 'now').mockImplementation(() => realNow() + ms);
-  /** The purge of a row that is due shows that the member has looked at the one before it. */
-  const purgeProbe = async (store: Store): Promise<void> => {
-    await store.map('tasks/probe').field('~purged').flag().enable();
-    await until(() => !store.has('tasks/probe'));
-  };
-  /** Resolves once a member has put off a purge. */
-  function watchPostponement() {
-    let resolve = (): void => {};
-    const promise = new Promise<void>((each) => (resolve = each));
-    const log = (_: object, message: string): void => void (message.includes('cannot purge') && resolve());
-    return { postponed: promise, logger: { debug: log, info: log, warn: log, error: log } };
+  const setDay = (day: number) => vi.spyOn(Date, 'now').mockImplementation(() => realNow() + day * DAY_MS);
+  const isClosed = (store: Store): boolean => tablesOf(store).projects.trashed.get().length === 0;
+  /** A later delete that is purged shows that the member has looked at the earlier ones. */
+  async function awaitLook(store: Store): Promise<void> {
+    await store.batch(() => store.map('zz/probe').set('id', 'probe'));
+    const probes = collection(store, defineCollection('zz', {}, { trash: { retentionMs: 0 } }));
+    await probes.delete('probe');
+    await until(() => probes.trashed.get().length === 0);
+    await probes.purge('probe', FORCE);
+    await until(() => !storedKeys(store).includes('zz/probe'));
   }
 
-  test('a member purges by its rules, in a named space too, and no reader sees a part of the children', async () => {
-    const member = await openMember({ key, validate: rulesOf(AT_ONCE), spaces: spacesOption() });
+  test('a member without the schema closes a row, and erases it after the grace period, in a named space too', async () => {
+    const member = await openMember({ key, spaces: spacesOption() });
     await member.spaces.enable({ copies: 1 });
     const team = (await member.space('team')) as unknown as Store;
-    await fill(team, 300);
-    const token = issueToken(key, { user: 'ann', spaces: [{ name: 'team', mode: 'write' }] });
+    const token = issueToken(key, { user: 'ann', spaces: [{ name: 'team', mode: 'write' }], ttlMs: 200 * DAY_MS });
     const ann = await openLeaf(`ws://127.0.0.1:${member.port}`, { token, space: 'team' });
-    const { projects, comments, tasks } = tablesOf(ann, AT_ONCE);
-    const counts: number[] = [];
-    await until(() => comments.count().get() === 300);
-    comments.count().subscribe((count) => counts.push(count));
+    await fill(ann, 300);
+    const { projects } = tablesOf(ann, define(0));
     await projects.delete('p');
+    await until(() => projects.trashed.get().length === 0);
+    expect([codeThrown(() => projects.restore('p')), storedKeys(team).length]).toEqual(['NotFound', 604]);
+    setDay(61);
     await until(() => isPurged(team) && isPurged(ann));
-    expect([counts, listedOn(ann), tasks.problems.get()]).toEqual([[300, 0], [], []]);
+    expect(listedOn(ann)).toEqual([]);
   });
 
-  test('the time runs from when the member gets the mark, across restarts, and anew after a restore from a backup', async () => {
+  test('the time runs from when the member gets the delete, across restarts, and anew after a restore from a backup', async () => {
     const dir = temporaryDir();
-    const start = (where: string) => openStore({ dir: where, validate: rulesOf(SCHEMA) });
-    let store = await start(dir);
+    const start = async (day: number, where: string): Promise<Store> => {
+      setDay(day);
+      return openStore({ dir: where, validate: rulesOf(SCHEMA) });
+    };
+    let store = await start(0, dir);
     await fill(store);
-    await store.map('projects/p').set('~trashed', 1);
+    await tablesOf(store).projects.delete('p');
     const backup = `${temporaryDir()}/backup`;
     await writeFile(backup, store.backup());
+    for (const day of [-60, 29]) {
+      await store.close();
+      await awaitLook((store = await start(day, dir)));
+      expect(isClosed(store)).toBe(false);
+    }
     await store.close();
-    setClockAhead(29 * DAY_MS);
-    store = await start(dir);
-    await purgeProbe(store);
-    expect(store.has('comments/c0')).toBe(true);
+    store = await start(31, dir);
+    await until(() => isClosed(store));
     await store.close();
-    setClockAhead(31 * DAY_MS);
-    store = await start(dir);
+    await awaitLook((store = await start(90, dir)));
+    expect(isPurged(store)).toBe(false);
+    await store.close();
+    store = await start(92, dir);
     await until(() => isPurged(store));
 
     const copy = `${temporaryDir()}/copy`;
     await restore({ dir: copy, files: [backup], keepId: true });
-    store = await start(copy);
-    await purgeProbe(store);
-    expect(store.has('comments/c0')).toBe(true);
-    await store.close();
-    setClockAhead(62 * DAY_MS);
-    store = await start(copy);
-    await until(() => isPurged(store));
+    await awaitLook((store = await start(92, copy)));
+    await tablesOf(store).projects.restore('p');
+    expect(tablesOf(store).comments.count().get()).toBe(2);
   });
 
-  test.each(['rules', 'program'])('the time starts anew if a trash leaves the %s and returns', async (where) => {
-    const dir = temporaryDir();
-    const plain = { ...SCHEMA, projects: defineCollection('projects', { name: '', owner: '' }) } as unknown as Schema;
-    const start = async (days: number, schema: Schema): Promise<Store> => {
-      setClockAhead(days * DAY_MS);
-      const store = await openStore({ dir, validate: where === 'rules' ? rulesOf(schema) : undefined });
-      if (where === 'rules') return store;
-      collection(store, schema.projects);
-      if (schema === SCHEMA) tablesOf(store);
-      else collection(store, defineCollection('tasks', {}, { trash: { retentionMs: DAY_MS } }));
-      return store;
-    };
-    for (const [days, schema] of [
-      [0, SCHEMA],
-      [1, plain],
-      [40, SCHEMA],
-    ] as const) {
-      const store = await start(days, schema);
-      if (days === 0) await fill(store).then(() => tablesOf(store).projects.delete('p'));
-      await purgeProbe(store);
-      expect(store.has('comments/c0')).toBe(true);
-      await store.close();
-    }
-    const store = await start(71, SCHEMA);
-    await until(() => isPurged(store));
-  });
-
-  test('a start with a wall clock that is behind does not shorten the time', async () => {
-    const dir = temporaryDir();
-    for (const aheadMs of [0, -60 * DAY_MS, 0]) {
-      setClockAhead(aheadMs);
-      const store = await openStore({ dir, validate: rulesOf(SCHEMA) });
-      if (!store.has('projects/p')) await fill(store).then(() => tablesOf(store).projects.delete('p'));
-      await purgeProbe(store);
-      expect(tablesOf(store).projects.trashed.get()).toHaveLength(1);
-      await store.close();
-    }
-  });
-
-  test('a mark in the future does not keep a row', async () => {
-    const store = await openMember({ validate: rulesOf(AT_ONCE) });
-    await fill(store);
-    await store.map('projects/p').set('~trashed', Date.now() * 1_000);
-    await until(() => isPurged(store));
-  });
-
-  test('the rules purge under a prefix, also if the program uses the collection', async () => {
-    const store = await openMember({ validate: rulesOf(AT_ONCE) });
-    tablesOf(store, AT_ONCE);
-    await store.batch(() => [store.map('u/projects/p').set('id', 'p'), store.map('u/projects/p').set('~trashed', 1)]);
-    await until(() => !store.has('u/projects/p'));
-  });
-
-  test('the rules purge under a prefix, although the program uses that collection without a trash', async () => {
-    const store = await openMember({ validate: rulesOf(SCHEMA) });
-    const row = store.map('u/projects/p');
-    await store.batch(() => [row.set('id', 'p'), row.set('~trashed', Date.now())]);
-    collection(store, defineCollection('projects', { name: '' }).under('u/'));
-    await store.batch(() => [store.delete('u/projects/p'), row.field('~purged').flag().enable()]);
-    await until(() => !store.has('u/projects/p'));
-  });
-
-  test('a restore that arrives during a purge stays, so that its device can list it as unsaved', async () => {
-    const store = await openStore();
-    await fill(store);
-    tablesOf(store);
-    const row = store.map('projects/p');
-    await store.batch(() => [
-      store.delete('projects/p'),
-      row.field('~purged').flag().enable(),
-      row.set('~trashed', false),
-    ]);
-    await until(() => !row.has('~purged'));
-    expect([row.toObject(), store.has('tasks/t0')]).toEqual([{ '~trashed': false }, false]);
-  });
-
-  test('the flag of a late purge does not take a new row with the same id', async () => {
-    const store = await openStore();
-    await fill(store);
-    const { tasks } = tablesOf(store);
-    await store.map('projects/p').field('~purged').flag().enable();
-    await until(() => !store.map('projects/p').has('~purged'));
-    expect(tasks.count().get()).toBe(3);
-  });
-
-  test('nothing is purged while another member is away, and its restore and its move stand', async () => {
-    const { postponed, logger } = watchPostponement();
-    const { member, proxy } = await openProxied({ key, logger });
-    const other = await openStore({ storage: 'memory', key, join: [proxy.url], logger });
-    await fill(member);
-    await collection(member, defineCollection('projects', { name: '' })).insert({ id: 'r', name: 'r' });
-    for (const id of ['p', 'r']) await member.with({ w: 'all' }).map(`projects/${id}`).set('~trashed', 1);
-    await until(() => other.map('projects/r').has('~trashed') && member.status().members.length === 2);
+  test('a restore that was made in time wins against the closure', async () => {
+    const { member, proxy, ann } = await setUp(rulesOf(define(2_000)));
+    await tablesOf(member).projects.delete('p');
+    await until(() => !isClosed(ann));
     proxy.cut();
-    const [first, second] = [member, other].sort((a, b) => (a.status().node < b.status().node ? -1 : 1)) as [
-      Store,
-      Store,
-    ];
-    await second.map('projects/r').set('~trashed', false);
-    await second.map('tasks/t0').set('project', 'q');
-    const { projects, comments } = tablesOf(first, AT_ONCE);
-    await postponed;
-    expect(projects.trashed.get()).toHaveLength(2);
+    await until(() => isClosed(member));
+    const result = resultOf(tablesOf(ann).projects.restore('p'));
     proxy.mend();
-    await until(() => !first.has('projects/p') && !second.has('projects/p'));
-    expect([projects.query().ids.get(), comments.query().ids.get()]).toEqual([['q', 'r'], ['c0']]);
-  });
-
-  test('a member warns while a purge waits for one that it has not heard for a week', async () => {
-    const { postponed, logger } = watchPostponement();
-    const { member, proxy } = await openProxied({ key, logger });
-    const other = await openStore({ storage: 'memory', key, join: [proxy.url], logger });
-    await fill(member);
-    await member.with({ w: 'all' }).map('projects/p').set('~trashed', 1);
-    const hasHeard = (store: Store): boolean => store.status().members.some(({ peer }) => peer?.heardMs);
-    await until(() => other.map('projects/p').has('~trashed') && hasHeard(member) && hasHeard(other));
-    proxy.cut();
-    const first = member.status().node < other.status().node ? member : other;
-    const isWarning = async (): Promise<boolean> =>
-      (await first.metrics()).includes('hearsay_warnings{kind="trash"} 1');
-    tablesOf(first, AT_ONCE);
-    await postponed;
-    expect(await isWarning()).toBe(false);
-    setClockAhead(DAY_MS);
-    expect(await isWarning()).toBe(false);
-    setClockAhead(8 * DAY_MS);
-    expect(await isWarning()).toBe(true);
-    proxy.mend();
-    await eventually(async () => expect([isPurged(first), await isWarning()]).toEqual([true, false]));
+    expect([await result, tablesOf(member).comments.count().get()]).toEqual(['accepted', 2]);
   });
 
   test('a member that stops during a purge finishes it after its restart', async () => {
     const dir = temporaryDir();
-    let store = await openStore({ dir, validate: rulesOf(AT_ONCE) });
-    await fill(store, 1_000);
-    await store.map('projects/p').set('~trashed', 1);
-    for await (const _ of store.watch('tasks/')) break;
+    const store = await openStore({ dir });
+    await fill(store, 600);
+    await tablesOf(store).projects.delete('p');
+    await tablesOf(store).projects.purge('p', FORCE);
+    expect(isPurged(store)).toBe(false);
     await store.close();
-    // Without the schema, nothing goes on.
-    store = await openStore({ dir });
-    expect([store.has('tasks/t999'), store.map('projects/p').has('id')]).toEqual([true, false]);
-    await store.close();
-    store = await openStore({ dir, validate: rulesOf(AT_ONCE) });
-    await until(() => isPurged(store));
+    const again = await openStore({ dir });
+    await until(() => isPurged(again));
   });
-});
 
-test('the slices of a purge do not read the children that earlier slices have erased', async () => {
-  const store = await openStore();
-  await fill(store, 2_000);
-  const { projects } = tablesOf(store);
-  await projects.delete('p');
-  const reads = vi.spyOn(Engine.prototype, 'read');
-  later(() => reads.mockRestore());
-  await projects.purge('p');
-  await until(() => isPurged(store));
-  const [first, last] = ['t0', 't999'].map((id) => {
-    const reference = mapAt(`tasks/${id}`) + suffixOf('project', 'register');
-    return reads.mock.calls.filter(([path]) => path === reference).length;
+  describe('the trash of 0.6.0', () => {
+    async function openOld(dir: string): Promise<Store> {
+      const store = await openStore({ dir, validate: rulesOf(SCHEMA) });
+      if (storedKeys(store).length === 0)
+        await fill(store).then(() => store.map('projects/p').set('~trashed', Date.now()));
+      return store;
+    }
+
+    test('hides and reserves its row, until a restore or a purge', async () => {
+      const store = await openOld(temporaryDir());
+      const { projects, comments } = tablesOf(store);
+      expect([comments.count().get(), isClosed(store), codeThrown(() => projects.insert({ id: 'p' }))]).toEqual([
+        0,
+        false,
+        'RowExists',
+      ]);
+      await projects.restore('p');
+      expect(comments.count().get()).toBe(2);
+      await store.map('projects/p').set('~trashed', Date.now());
+      await projects.purge('p', FORCE);
+      await until(() => isPurged(store));
+    });
+
+    test('is closed when its retention ends, and erased after the grace period', async () => {
+      const dir = temporaryDir();
+      await (await openOld(dir)).close();
+      setDay(31);
+      const store = await openOld(dir);
+      await until(() => [...store.keys()].join() === REST.join());
+      expect([isClosed(store), isPurged(store)]).toEqual([true, false]);
+      setDay(92);
+      await until(() => isPurged(store));
+    });
+
+    test("hands a purged row's children to the purger, and frees its id", async () => {
+      const store = await openStore({ validate: rulesOf(SCHEMA) });
+      await fill(store);
+      const erasures = removalsUnder(accessOf(store), mapAt('projects/p'));
+      await accessOf(store).write([...erasures, turnOn(mapAt('projects/p') + PURGED_SUFFIX, 0)]);
+      await until(() => [...store.keys()].join() === REST.join());
+      const { projects, tasks } = tablesOf(store);
+      await projects.insert({ id: 'p' });
+      expect(tasks.count().get()).toBe(1);
+    });
+
+    test('does not take a new row with the id of a late purge', async () => {
+      const store = await openStore();
+      await fill(store);
+      const { tasks } = tablesOf(store);
+      await store.map('projects/p').field('~purged').flag().enable();
+      await until(() => !store.map('projects/p').has('~purged'));
+      expect(tasks.count().get()).toBe(3);
+    });
   });
-  expect(last).toBeGreaterThan(0);
-  // There are 20 slices.
-  expect(first).toBeLessThan(last! + 10);
 });

@@ -6,8 +6,11 @@ import { removeRecord, setRegister } from '../../../../crdts/types/register.ts';
 import { defineCollection, rowRules } from '../../../../src/app/collections/index.ts';
 import { engineOf, RuledCluster } from '../../../support/rules/simulate.ts';
 import type { SimulatedNode } from '../../../../src/testing/core/simulated-node.ts';
+import { addMark } from '../../../../crdts/deletes/mark.ts';
+import { clockOf } from '../../../../crdts/causality/clock.ts';
 
-const ID = typed(keyPrefix('todos/a'), 'map') + ID_SUFFIX;
+const KEY = keyPrefix('todos/a');
+const ID = typed(KEY, 'map') + ID_SUFFIX;
 
 test.each([false, true])(
   'a delete that reaches a member before its row does is validated (allowed: %s)',
@@ -23,16 +26,13 @@ test.each([false, true])(
     stage.write(b, [setRegister(ID, 'a', 0)]);
     cluster.run(2_000);
     stage.disconnect(leaf);
-    stage.write(leaf, [removeRecord(ID)]);
+    const seen = clockOf(engineOf(leaf).read(ID).entries);
+    stage.write(leaf, addMark(KEY, { kind: 'open', id: 'x', atMs: 0, retentionMs: 2 ** 40, seen, totals: [] }));
     stage.connect(leaf, a);
     cluster.run(2_000);
     stage.connectMembers();
     cluster.run(45_000);
     stage.checkConverged();
-    expect(
-      engineOf(b)
-        .read(ID)
-        .entries.some(({ kind }) => kind === 'live'),
-    ).toBe(!isAllowed);
+    expect(engineOf(b).marks.coverAt(KEY)?.deletions.length ?? 0).toBe(Number(isAllowed));
   },
 );

@@ -15,14 +15,7 @@ import type { Dot } from '../../../../../crdts/causality/dot.ts';
 import { isHidden } from '../../../../../crdts/records/hidden.ts';
 import type { Path } from '../../../../../crdts/encoding/path.ts';
 import type { Edit } from '../../../../../crdts/engine/engine.ts';
-import {
-  type Entry,
-  namesOf,
-  ofKind,
-  type SentRecord,
-  TOMBSTONE,
-  except,
-} from '../../../../../crdts/records/record.ts';
+import { type Entry, namesOf, ofKind, TOMBSTONE, except } from '../../../../../crdts/records/record.ts';
 import { EDITED_SUFFIX } from '../../../../../crdts/rows/row-layout.ts';
 import { replaceChunks } from '../../../../../crdts/types/chunks.ts';
 import { removeChains, resetCounter } from '../../../../../crdts/types/counter.ts';
@@ -31,7 +24,6 @@ import type { Link, PeerInfo } from '../../../sync/link.ts';
 import type { ShownRecords } from '../../data/shown-records.ts';
 import type { CounterCompensations } from './counters.ts';
 import type { DocumentBarriers } from '../validation/document-barriers.ts';
-import { repeatedRemoval } from './late-removals.ts';
 import { isSameDot, type Notes, type Write } from './compensation-notes.ts';
 import type { Notices } from '../notifying/notices.ts';
 import { type Change, isCounter, type Refusal } from '../validation/rule.ts';
@@ -175,17 +167,6 @@ export class Compensations {
   noted(notes: readonly Path[]): void {
     for (const path of new Set(notes.map((note) => this.#parts.notes.subjectOf(note))))
       if (path !== undefined) (isCounter(path) ? this.#counters : this.#values).settle(path);
-  }
-
-  /** Call after a link's records were joined or refused. See late-removals.ts. */
-  repeatRemovals(link: Link, records: readonly SentRecord[]): void {
-    if (link.info?.role !== 'leaf') return;
-    const { node } = link.info;
-    const edits = records.flatMap((record) => repeatedRemoval(this.#core, node, record) ?? []);
-    for (const edit of edits) {
-      this.#parts.write(edit);
-      this.#notices.announce(link, [this.#lastEvent as Dot]);
-    }
   }
 
   /** The latest event that this member has written. Null before it has an actor. */

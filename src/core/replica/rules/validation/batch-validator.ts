@@ -23,11 +23,9 @@ import type { Link } from '../../../sync/link.ts';
 import type { ReceiveHooks } from '../../../sync/receiver.ts';
 import type { Compensations } from '../compensation/compensations.ts';
 import { Declines } from '../compensation/declines.ts';
-import type { Digests } from './digests.ts';
 import type { Evaluator } from './evaluator.ts';
 import type { Features } from './features.ts';
 import { lacksCause, partsOf } from './forwarded.ts';
-import { addRepeatedRemovals } from '../compensation/late-removals.ts';
 import { namesFutureAdditions, resetsFutureAdditions, UNKNOWN_ADDITIONS } from './counter-tombstones.ts';
 import { MissingEvents, type MissingEventsParts, type NextStep } from './missing-events.ts';
 import type { Notes } from '../compensation/compensation-notes.ts';
@@ -38,13 +36,9 @@ import type { Change, Refusal } from './rule.ts';
 import type { RuleRunner } from './rule-runner.ts';
 import type { Restores } from './restores.ts';
 import { COMPENSATION_TIME } from '../compensation/values.ts';
-import { restoresRow, undoStepsOf } from './undo-steps.ts';
 import type { Arrival, ValidationResult } from './result.ts';
 
 const UNREAD = 'The write rules have read too many records for this batch.';
-
-/** No leaf gets this reason: the batch's first refusal stands. */
-const NO_STEPS = 'The batch has no steps.';
 
 /** Carrying it out changes nothing. */
 const HELD_BACK: ValidationResult = { all: [], batch: [], changed: [], refusal: null, revivals: [] };
@@ -57,9 +51,8 @@ const REVIVALS_MAX = 10_000;
  *
  * - `each part`: the events of each writer's batch that the records carry (forwarded.ts). Usually there is one part.
  * - `net effect`: all parts together.
- * - `undo steps`: the steps of the undo of a delete (undo-steps.ts).
  */
-type Scope = 'each part' | 'net effect' | 'undo steps';
+type Scope = 'each part' | 'net effect';
 
 /** rules.ts creates these parts, and describes each. */
 export interface BatchValidatorParts extends MissingEventsParts {
@@ -68,8 +61,7 @@ export interface BatchValidatorParts extends MissingEventsParts {
   readonly compensations: Compensations;
   readonly notes: Pick<Notes, 'mayExist' | 'originalOf' | 'refuseBlindly' | 'blindRefusalsOf'>;
   readonly notices: Pick<Notices, 'hasRoom'>;
-  readonly restores: Pick<Restores, 'accepting' | 'uncoveredBy'> | null;
-  readonly digests: Digests;
+  readonly restores: Pick<Restores, 'accepting'> | null;
   readonly features: Features;
   readonly receiveHooks: ReceiveHooks;
   /** Call when the leaf has events that all members have lost. Returns true if its refusals must wait for the operator. */
@@ -129,8 +121,6 @@ export class BatchValidator {
   computeResult(all: readonly Arrival[], reason?: string, scope: Scope = 'each part'): ValidationResult | null {
     this.#parts.receiveHooks.arriving(all.map(({ record }) => record));
     const { batch, changes } = this.#previewJoin(all);
-    const records = batch.map(({ record }) => record);
-    addRepeatedRemovals(this.#core, this.#link.info?.node ?? '', records, changes);
     const changed = this.#withCompensatingValues([...changes.values()], batch);
     const readsBefore = this.#runner.chargedReadCount;
     try {
@@ -211,7 +201,7 @@ export class BatchValidator {
 
   /**
    * A refused batch that may carry a lost compensating write is accepted if its net effect is
-   * allowed, and an undo if its steps are. If a refusal would undo writes of other leaves, this declines those, and validates
+   * allowed. If a refusal would undo writes of other leaves, this declines those, and validates
    * the rest again. Returns null if the batch is postponed.
    */
   #spareOthers(result: ValidationResult, reason: string | undefined): ValidationResult | null {
@@ -219,23 +209,11 @@ export class BatchValidator {
       const net = this.computeResult(result.all, undefined, 'net effect');
       if (net === null || net.refusal === null) return net;
     }
-    const whole = this.#retryInSteps(result, reason);
-    if (whole === null || whole.refusal === null) return whole;
+    if (result.refusal === null) return result;
     const rest = this.declines.declineOthers(result);
     if (rest === 'postpone') return null;
     if (rest === 'stands') return result;
-    const own = this.computeResult(rest, reason);
-    return own === null ? null : this.#retryInSteps(own, reason);
-  }
-
-  /** Validates the refused undo of a delete again, in steps. Returns `result` unless those are allowed, and null to postpone. */
-  #retryInSteps(result: ValidationResult, reason: string | undefined): ValidationResult | null {
-    const { all, changed, refusal } = result;
-    if (refusal === null || reason !== undefined || !restoresRow(changed)) return result;
-    // The steps would add up the events of several writers, so that one's vote could hide another's.
-    if (this.#partsOf(changed).length > 1) return result;
-    const inSteps = this.computeResult(all, undefined, 'undo steps');
-    return inSteps === null || inSteps.refusal === null ? inSteps : result;
+    return this.computeResult(rest, reason);
   }
 
   /**
@@ -319,17 +297,8 @@ export class BatchValidator {
     if (forged !== undefined) return { path: forged, key: nameAt(forged, 0), reason: UNKNOWN_ADDITIONS };
     const overreach = this.#parts.features.checkLeafBatch(this.#link.info?.node ?? '', changes);
     if (overreach !== null) return overreach;
-    const parts = this.#partsIn(scope, changes);
-    if (parts === undefined) return { path, key: nameAt(path, 0), reason: NO_STEPS };
+    const parts = scope === 'each part' ? this.#partsOf(changes) : [changes];
     return this.#evaluateParts(changes, parts, this.#runner.chargedReadCount + READS_MAX);
-  }
-
-  /** Returns what the rules are asked about in turn, or undefined if the scope does not apply to the changes. */
-  #partsIn(scope: Scope, changes: readonly Change[]): (readonly Change[])[] | undefined {
-    if (scope === 'each part') return this.#partsOf(changes);
-    if (scope === 'net effect') return [changes];
-    const { digests, restores } = this.#parts;
-    return undoStepsOf(changes, digests, restores?.uncoveredBy(this.#token));
   }
 
   /** Returns a change that names or resets additions to a counter that the leaf cannot have seen. */

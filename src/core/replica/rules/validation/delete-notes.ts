@@ -1,5 +1,5 @@
 /**
- * Stores what members know about the latest delete in a *unit*: a key with one type, such as a row, a document or a
+ * Stores what members know about the latest delete in a *unit*: a key with one type, such as a map, a document or a
  * file. A note is a system record, so all holders have it and no leaf does. restores.ts writes and reads the notes.
  *
  *     a delete ─▶ open ── the unit is written again ──▶ spent
@@ -25,7 +25,7 @@ export const DELETE_NOTES: Path = `${SYSTEM}vd`;
 const DAY_MS = 86_400_000;
 /** A note expires at midnight, which loads an idle space only once a day. */
 const NOTE_DAYS = 30;
-/** In one space. The note of a row with ten fields has about 400 bytes. */
+/** In one space. The note of a map with ten fields has about 400 bytes. */
 const NOTES_MAX = 50_000;
 /** Beyond `NOTES_MAX`, a new note evicts the oldest of this many, among the users who exceed their fair share. */
 const SAMPLE_COUNT = 8;
@@ -40,24 +40,16 @@ export const unitOf = (path: Path): Path => path.slice(0, endOfName(path, 0) + 1
 const KINDS = ['spent', 'row', 'values'] as const;
 
 export interface DeleteNote {
-  /** `row` if the delete has removed a row's id, and `values` for any other delete. Both kinds are *open*. */
+  /** An open note has the kind `values`. 0.6.0 also wrote the kind `row`, which proves nothing any more. */
   readonly kind: (typeof KINDS)[number];
   /** Names the delete's batch. The notes of all units that one batch has deleted have the same. */
   readonly batch: Digest;
   /** The user who may restore the unit. */
   readonly user: Digest;
-  /**
-   * The digest of how the row, or else the deleted records, read before the delete. In the spent note of a restored
-   * row, it is the digest of the row's new incarnation (replaced-values.ts).
-   */
+  /** The digest of how the deleted records read before the delete. */
   readonly state: Digest;
-  /**
-   * The values and amounts that a restore may write, or their origins (replaced-values.ts). It also has a digest for
-   * each value that the delete has uncovered (undo-steps.ts).
-   */
+  /** The values and amounts that a restore may write. */
   readonly values: readonly Digest[];
-  /** The digests of the paths that must have a value again after the restore of a row. */
-  readonly paths: readonly Digest[];
 }
 
 export interface DeleteNotesParts {
@@ -156,11 +148,11 @@ const entryOf = (row: StoredRecord | null | undefined): Entry | undefined => ofK
 /** Corrupt notes count as those of one user. */
 const userIn = (entry: Entry): Digest => decode(entry)[0]?.user ?? '';
 
-function encode({ kind, batch, user, state, values, paths }: DeleteNote): Uint8Array {
+function encode({ kind, batch, user, state, values }: DeleteNote): Uint8Array {
   const writer = new Writer();
   writer.varint(KINDS.indexOf(kind));
   writer.varint(values.length);
-  for (const digest of [batch, user, state, ...values, ...paths]) writer.byteString(digest);
+  for (const digest of [batch, user, state, ...values]) writer.byteString(digest);
   return writer.finish();
 }
 
@@ -173,7 +165,7 @@ function decode({ body }: Entry): DeleteNote[] {
     const [kind, count, batch, user, state] = [KINDS[reader.varint()], reader.varint(), next(), next(), next()];
     const rest: Digest[] = [];
     while (!reader.done) rest.push(next());
-    return kind ? [{ kind, batch, user, state, values: rest.slice(0, count), paths: rest.slice(count) }] : [];
+    return kind ? [{ kind, batch, user, state, values: rest.slice(0, count) }] : [];
   } catch (error) {
     if (hasCode(error, ['Malformed'])) return [];
     throw error;

@@ -2,7 +2,7 @@
  * Hashes of what a record holds, for restores.ts. A digest covers the path, the value and its expiry. It leaves out the
  * dot and the timestamp, which a restore changes.
  *
- * Digests are stored in the notes that members replicate (delete-notes.ts), and in the tables of replaced-values.ts. If
+ * Digests are stored in the notes that members replicate (delete-notes.ts). If
  * their size or their input changes, including the labels below, the stored ones match nothing.
  */
 import { toByteString, Writer } from '../../../../../crdts/encoding/bytes.ts';
@@ -48,16 +48,6 @@ export class Digests {
 
   ofAmount(path: Path, amount: bigint): Digest {
     return this.of(path, String(amount));
-  }
-
-  /** Names a record of one row, among all rows that have had its id (replaced-values.ts). No value has this digest. */
-  ofOrigin(path: Path, incarnation: string): Digest {
-    return this.of(path, 'origin', incarnation);
-  }
-
-  /** Marks a value that had lost a conflict until a delete removed the winner. No value has this digest. */
-  ofUncovered(value: Digest): Digest {
-    return this.of('uncovered', value);
   }
 
   /** Equal for records that read the same. Throws `RecordDamaged`. */

@@ -215,7 +215,7 @@ export class RuleRunner {
       changes: changes.filter(this.needsValidation),
       reader,
       isOwn: (entry) => this.#writerOf(entry) === leaf,
-      restoreOf: restores?.in(stored, token, reader, earlier),
+      isRestored: restores?.in(stored, token),
       discard: mayDiscard ? this.#markDiscarded : undefined,
       rules: this.#rules,
     };

@@ -124,7 +124,7 @@ export interface ProposedBatch {
   /** Whether the leaf that sends the batch wrote this stored value. False for an HTTP client. */
   readonly isOwn: (entry: Entry) => boolean;
   /** Undefined unless a rule has `needsRestores`. */
-  readonly restoreOf?: RestoreOf | undefined;
+  readonly isRestored?: IsRestored | undefined;
   /**
    * If the batch is accepted, the member removes what these changes have added, in the same commit. They must replace no
    * value, except a row's `~edited`. All rules are then asked again, without these changes.
@@ -135,22 +135,8 @@ export interface ProposedBatch {
   readonly rules: readonly AnyRule[];
 }
 
-/** See restores.ts. */
-export interface Restore {
-  readonly isExact: boolean;
-}
-
-/**
- * Returns undefined unless the change at `path` is part of a restore. With the path of a row's map, it must also have
- * been deleted with that row, which this batch or an earlier one has restored.
- */
-export interface RestoreOf {
-  (path: Path, row?: Path): Restore | undefined;
-  /** True if this batch restores `row`, and that row's delete has removed these values of another row. That may have been edited since. */
-  wasClearedWith(change: Change, row: Path): boolean;
-  /** True if the last delete at this path that the member has noted is this user's. */
-  wasDeletedByUser(path: Path): boolean;
-}
+/** Whether the change at `path` is part of a restore. See restores.ts. */
+export type IsRestored = (path: Path) => boolean;
 
 export interface Question {
   /** The record that a refusal names. */
@@ -242,12 +228,12 @@ export function writesOf(change: Change, token: Grant | null, nowMs: number): Re
  */
 export function proposedWrites(
   change: Change,
-  { token, space, reader, restoreOf, isOwn }: ProposedBatch,
+  { token, space, reader, isRestored, isOwn }: ProposedBatch,
 ): ProposedWrite[] {
   const { path, before, after, undone } = change;
   const facts = {
     ...(space !== undefined && { space }),
-    ...((restoreOf?.(path)?.isExact || undone?.every(isOwn)) && { isRestore: true as const }),
+    ...((isRestored?.(path) || undone?.every(isOwn)) && { isRestore: true as const }),
     ...(undone && { isReturning: true as const }),
   };
   const read = (each: Change): ProposedWrite[] =>

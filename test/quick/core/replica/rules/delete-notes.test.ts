@@ -20,7 +20,7 @@ function start(countMax?: number) {
   const digests = new Digests(sha256, () => state.wallMs);
   const notes = new DeleteNotes({ engine, write, wallMs: () => state.wallMs }, digests, countMax);
   const [a, b] = [digests.of('a'), digests.of('b')];
-  const note: DeleteNote = { kind: 'row', batch: a, user: b, state: a, values: [a, b], paths: [b] };
+  const note: DeleteNote = { kind: 'values', batch: a, user: b, state: a, values: [a, b] };
   return { notes, note, state, write };
 }
 
