@@ -5,7 +5,7 @@
  *     npm run bench -- --json             one JSON object a line: name, value, unit, limit, ok
  *     npm run bench -- --only writes      one part (several: repeat it); an unknown name lists them
  *     npm run bench -- --quick            small numbers, one round: to see that it runs, not to quote
- *     npm run bench -- --runs 10000       the size of `age`; likewise --leaves, --members, --records (for `copies`, `import`, `mirror`, `rows`, `relations`, `growth`, `reload` and `distant`) and --spaces
+ *     npm run bench -- --runs 10000       the size of `age`; likewise --leaves, --members, --records (for `copies`, `deletes`, `import`, `mirror`, `rows`, `relations`, `growth`, `reload` and `distant`) and --spaces
  *     npm run bench -- --rounds 3         the number of rounds for each median, instead of 5
  *     npm run bench -- --chart out.svg    also draws the headline comparisons; without --only, runs just their parts
  *
@@ -48,6 +48,7 @@ import { reads } from './storage/reads.ts';
 import { redis } from './comparisons/redis.ts';
 import { redisPort } from './comparisons/redis-port.ts';
 import { rows } from './apps/rows.ts';
+import { deletes } from './apps/deletes.ts';
 import { relations } from './apps/relations.ts';
 import { reload } from './apps/reload.ts';
 import { scrape } from './tools/scrape.ts';
@@ -70,6 +71,7 @@ const GROUPS: readonly Group[] = [
   apps,
   rows,
   relations,
+  deletes,
   growth,
   fetch,
   catchup,

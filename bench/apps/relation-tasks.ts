@@ -100,7 +100,7 @@ async function inBatches(count: number, write: (from: number, to: number) => unk
   for (let from = 0; from < count; from += BATCH) await write(from, Math.min(from + BATCH, count));
 }
 
-const heapMb = (): number => {
+export const heapMb = (): number => {
   globalThis.gc?.();
   return process.memoryUsage().heapUsed / 1e6;
 };

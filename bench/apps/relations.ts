@@ -3,8 +3,6 @@
  *
  * The references are SQLite with the same indexes and FTS5, and MiniSearch (references.ts). Every result must equal
  * SQLite's. Each round opens the stores in new processes. `--records` sets the smaller number of comments.
- *
- * A trash is compared with itself: a large project with a small one, and a list with the same list without a trash.
  */
 import { deepStrictEqual } from 'node:assert';
 import { mkdirSync } from 'node:fs';
@@ -31,7 +29,6 @@ import {
   SEARCHES,
 } from './relation-tasks.ts';
 import { megabytesIn } from './rows.ts';
-import { bytesSent, fillProjects, timeLists, TRASH_TASKS } from './trash-tasks.ts';
 
 export const relations: Group = { name: 'relations', run };
 
@@ -73,29 +70,7 @@ async function* run({ isQuick, rounds, sizes }: Effort): AsyncGenerator<Row> {
     const head = { name: `${name}, ${10 * count} comments`, unit: 'ms', limit: { atMost: 2 } };
     yield rowOf(head, figure, large.ours, ['a tenth', small.ours]);
   }
-  yield* trashBytes(count / 10);
-  yield await trashList(count, rounds);
 }
-
-async function* trashBytes(taskCount: number): AsyncGenerator<Row> {
-  const [large, small] = await inChild(TRASH_TASKS, bytesSent, [taskCount, 10]);
-  for (const action of ['delete', 'restore']) {
-    const name = `sent to ${action} a project with a trash and ${taskCount} tasks`;
-    yield rowOf({ name, unit: 'bytes', limit: { atMost: 1 } }, action, large!, ['10 tasks', small!]);
-  }
-}
-
-const trashList = (count: number, rounds: number): Promise<Row> =>
-  withDirectory(async (root) => {
-    const filled = async (hasTrash: boolean): Promise<() => Promise<Figures>> => {
-      const dir = join(root, String(hasTrash));
-      await inChild(TRASH_TASKS, fillProjects, dir, hasTrash, count);
-      return () => inChild(TRASH_TASKS, timeLists, dir, hasTrash, count);
-    };
-    const { trash, plain } = await inTurns(rounds, { trash: await filled(true), plain: await filled(false) });
-    const head = { name: `50 tasks with a trash, ${count} comments`, unit: 'ms', limit: { atMost: 1.2 } };
-    return rowOf(head, 'list', trash, ['no trash', plain]);
-  });
 
 function* compared(all: Engines, name: string, unit: string, figure: string): Generator<Row> {
   for (const other of ['SQLite', 'MiniSearch'] as const)

@@ -35,7 +35,7 @@ import { StockIndex } from '../../../src/core/replica/stock/stock-index.ts';
 import { collectionsIn, publish, publishedEntry, SCHEMA_SOURCES } from '../../../src/core/schema/published.ts';
 import { shownItems } from '../../../src/runtime/backup/export.ts';
 import { LastContact } from '../../../src/runtime/leaves/last-contact.ts';
-import { clockJson, dump, type FeaturesFixture, load } from './release.ts';
+import { dump, type FeaturesFixture, load } from './release.ts';
 import { type WireNode, World } from '../replicas/wire.ts';
 
 const DAY_MS = 86_400_000;

@@ -2,7 +2,6 @@
 import { describe, expect, test } from 'vitest';
 import * as Y from 'yjs';
 import { z } from 'zod';
-import { addValue, encodeValue } from '../../../../crdts/types/register.ts';
 import { refusedWrites } from '../../../../src/app/accounts/index.ts';
 import {
   collection,
@@ -16,7 +15,6 @@ import {
 import { HearsayProvider } from '../../../../src/app/documents/yjs.ts';
 import { filesOf } from '../../../../src/app/files/index.ts';
 import { undoHistory } from '../../../../src/app/live/index.ts';
-import { hostOf } from '../../../../crdts/handles/host-owner.ts';
 import { generateKey, issueToken, type Store } from '../../../../src/index.ts';
 import { startProxy } from '../../../support/network/proxy.ts';
 import { openCluster } from '../../../support/features/spaces.ts';

@@ -5,10 +5,7 @@ import { afterEach, describe, expect, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import * as Y from 'yjs';
 import { Clock, clockOf } from '../../../../crdts/causality/clock.ts';
-import type { Actor } from '../../../../crdts/causality/dot.ts';
-import { Engine } from '../../../../crdts/engine/engine.ts';
-import { ID_SUFFIX, PURGED_SUFFIX, suffixOf } from '../../../../crdts/rows/row-layout.ts';
-import { overwrite, removeRecord } from '../../../../crdts/types/register.ts';
+import { PURGED_SUFFIX, suffixOf } from '../../../../crdts/rows/row-layout.ts';
 import { refusedActions } from '../../../../src/app/accounts/index.ts';
 import {
   childCount,
@@ -24,22 +21,18 @@ import {
   counter,
   set,
 } from '../../../../src/app/collections/index.ts';
-import { OrphanRows } from '../../../../src/app/collections/orphans/orphan-rows.ts';
 import { HearsayProvider } from '../../../../src/app/documents/yjs.ts';
 import { filesOf } from '../../../../src/app/files/index.ts';
 import { undoHistory } from '../../../../src/app/live/index.ts';
-import { hostOf } from '../../../../crdts/handles/host-owner.ts';
 import { mapAt } from '../../../../src/core/schema/row-records.ts';
-import { RewriteBudget } from '../../../../src/core/sync/validation/rewrite-budget.ts';
 import { BATCH_OPERATIONS_MAX } from '../../../../src/runtime/node/limits.ts';
-import { LocalSpace } from '../../../../src/api/store/space/local-space.ts';
 import { open as openPage } from '../../../../src/browser/open.ts';
 import { generateKey, issueToken, type OpenOptions, restore, type Store, type Write } from '../../../../src/index.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { openLeaf, openMember, openProxied } from '../../../support/features/files.ts';
 import { indexed, reading } from '../../../support/features/indexes.ts';
 import { fakeLocalStorage } from '../../../support/browser/local-storage.ts';
-import { type Proxy, startProxy } from '../../../support/network/proxy.ts';
+import { startProxy } from '../../../support/network/proxy.ts';
 import { spacesOption } from '../../../support/features/spaces.ts';
 import { afterEachTidy, codeThrown, later, openStore, temporaryDir, until } from '../../../support/stores.ts';
 import { keyRange, nameAt, keyPrefix } from '../../../../crdts/encoding/path.ts';

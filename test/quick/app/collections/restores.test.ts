@@ -1,18 +1,15 @@
 /** What members take for the restore of a plain map, in the simulator. The leaves write raw records. */
 import { expect, test } from 'vitest';
-import { ENTERED, rankOf, RESTORED } from '../../../../crdts/causality/timestamp.ts';
 import { elementPath, keyPrefix, type Path, typed } from '../../../../crdts/encoding/path.ts';
 import { removalOf } from '../../../../crdts/handles/host.ts';
-import { ofKind } from '../../../../crdts/records/record.ts';
 import type { Edit } from '../../../../crdts/records/records.ts';
 import { EDITED_SUFFIX, ID_SUFFIX, suffixOf } from '../../../../crdts/rows/row-layout.ts';
 import { addToCounter } from '../../../../crdts/types/counter.ts';
-import { addValue, encodeValue, setRegister } from '../../../../crdts/types/register.ts';
+import { setRegister } from '../../../../crdts/types/register.ts';
 import { turnOn } from '../../../../crdts/types/toggle.ts';
-import { defineCollection, rowRules } from '../../../../src/app/collections/index.ts';
 import type { AnyRule, Rule } from '../../../../src/core/replica/rules/validation/rule.ts';
 import type { SimulatedNode } from '../../../../src/testing/core/simulated-node.ts';
-import { engineOf, RuledCluster } from '../../../support/rules/simulate.ts';
+import { RuledCluster } from '../../../support/rules/simulate.ts';
 
 const MAP = typed(keyPrefix('notes/a'), 'map');
 const [ID, TEXT, VOTES] = [MAP + ID_SUFFIX, MAP + suffixOf('text', 'register'), MAP + suffixOf('votes', 'counter')];

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { keyPrefix, typed } from '../../../../crdts/encoding/path.ts';
 import { ID_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
-import { removeRecord, setRegister } from '../../../../crdts/types/register.ts';
+import { setRegister } from '../../../../crdts/types/register.ts';
 import { defineCollection, rowRules } from '../../../../src/app/collections/index.ts';
 import { engineOf, RuledCluster } from '../../../support/rules/simulate.ts';
 import type { SimulatedNode } from '../../../../src/testing/core/simulated-node.ts';
