@@ -1,8 +1,11 @@
 /** The purge among real members that are on in shifts. A never meets C, and each shift is an hour later by the wall clock. */
 import { afterEach, describe, expect, test, vi } from 'vitest';
-import { refusedActions } from '../../src/app/accounts/index.ts';
+import { keyPrefix } from '../../crdts/encoding/path.ts';
 import { collection, defineCollection, ref, rowRules } from '../../src/app/collections/index.ts';
+import { GRACE_MS } from '../../src/core/replica/trash/purger.ts';
 import { generateKey, issueToken, type Store } from '../../src/index.ts';
+import { engineOf } from '../../src/testing/app/ledger.ts';
+import { idPathOf } from '../../src/testing/app/stored-marks.ts';
 import { openLeaf, openMember } from '../support/features/files.ts';
 import { spacesOption } from '../support/features/spaces.ts';
 import { afterEachTidy, codeThrown, temporaryDir, until } from '../support/stores.ts';
@@ -31,7 +34,6 @@ class Office {
   readonly #space: string | undefined;
   #aheadMs = 0;
   #shiftCount = 0;
-  #postponedCount = 0;
 
   constructor(space?: string) {
     this.#space = space;
@@ -58,20 +60,24 @@ class Office {
     this.#aheadMs += HOUR_MS;
     await this.#start(names);
     await this.#load();
-    // Each member looks at its trash again, now that it has heard the other.
-    const before = this.#postponedCount;
-    for (const store of this.data) collection(store, projects);
-    const isIdle = (): boolean => this.#space === undefined || this.data.every((store) => !store.has('projects/p'));
-    await until(() => this.#postponedCount >= before + names.length || isIdle() || this.#shiftCount < 3);
+    // Members report their times less often than they sweep. So each has looked at its trash after it has heard the other.
+    await this.#hear();
     await this.#hear();
   }
 
+  /** Lets the grace period pass, and runs shifts until the members store only these rows. */
+  async purgeDownTo(keys: string): Promise<void> {
+    // Each member counts that period from when it gets the purge.
+    for (const names of ['ab', 'bc']) await this.shift(names);
+    this.#aheadMs += GRACE_MS;
+    do await this.shift();
+    while (this.stored().some((each) => each !== keys));
+  }
+
   async #start(names: string): Promise<void> {
-    const log = (_: object, message: string): void => void (message.includes('cannot purge') && this.#postponedCount++);
-    const logger = { debug: log, info: log, warn: log, error: log };
     this.members = [];
     for (const name of names) {
-      const options = { name, key, validate, logger, pace, dir: this.#dirs.get(name)!, spaces: spacesOption() };
+      const options = { name, key, validate, pace, dir: this.#dirs.get(name)!, spaces: spacesOption() };
       this.members.push(
         await openMember({ ...options, ...(name !== names[0] && { join: [urlOf(this.members[0]!)] }) }),
       );
@@ -91,11 +97,21 @@ class Office {
     return until(() => this.members.every((store) => heardBy(store) === this.members.length - 1));
   }
 
-  keys(): string[] {
-    return this.data.map((store) => [...store.keys()].join());
+  /** The rows that each member stores, with the deleted ones. */
+  stored(): string[] {
+    const isStored = (store: Store, row: string): boolean =>
+      engineOf(store)
+        .read(idPathOf(keyPrefix(row)))
+        .entries.some(({ kind }) => kind === 'live');
+    return this.data.map((store) =>
+      ALL.split(',')
+        .filter((row) => isStored(store, row))
+        .join(),
+    );
   }
 }
 
+const ALL = 'comments/p,comments/q,projects/p,projects/q,tasks/p,tasks/q';
 const ONLY_Q = 'comments/q,projects/q,tasks/q';
 const isListed = (store: Store): boolean => collection(store, projects).trashed.get().length > 0;
 
@@ -107,22 +123,19 @@ describe('among members that are never all on', { timeout: 400_000 }, () => {
     await until(() => office.data.every(isListed));
     while (isListed(office.data[0]!)) await office.shift();
     const store = office.data[0]!;
-    expect([store.has('comments/p'), codeThrown(() => collection(store, projects).restore('p'))]).toEqual([
-      true,
-      'NotFound',
-    ]);
-    while (office.keys().some((keys) => keys !== ONLY_Q)) await office.shift();
+    expect([office.stored()[0], codeThrown(() => collection(store, projects).restore('p'))]).toEqual([ALL, 'NotFound']);
+    await office.purgeDownTo(ONLY_Q);
   });
 
-  test('a purge by hand removes the children', async () => {
+  test('a purge by hand removes the children after the grace period', async () => {
     const office = new Office();
     await office.fill();
     await office.shift('ab');
     await collection(office.data[0]!, projects).delete('p');
     await collection(office.data[0]!, projects).purge('p');
     await office.shift('ab');
-    expect(office.data[0]!.has('comments/p')).toBe(true);
-    while (office.keys().some((keys) => keys !== ONLY_Q)) await office.shift();
+    expect(office.stored()[0]).toBe(ALL.replace('projects/p,', ''));
+    await office.purgeDownTo(ONLY_Q);
   });
 
   test('a new row stays whose id was closed concurrently', async () => {
@@ -131,16 +144,15 @@ describe('among members that are never all on', { timeout: 400_000 }, () => {
     for (const id of ['p', 'q']) await collection(office.data[0]!, projects).delete(id);
     await until(() => office.data.every((store) => collection(store, projects).trashed.get().length === 2));
     for (const names of ['c', 'ac', 'c']) await office.shift(names);
-    await office.data[0]!.delete('projects/q');
     await collection(office.data[0]!, projects).insert({ id: 'q', name: 'new' });
     do await office.shift('ab');
     while (isListed(office.data[0]!));
 
-    while (office.keys().some((keys) => keys.includes('/p'))) await office.shift();
+    await office.purgeDownTo('projects/q');
     expect(office.data.map((store) => collection(store, projects).query().ids.get())).toEqual([['q'], ['q']]);
   });
 
-  test('a restore stands that a member accepts after it was last heard, and a later one is refused', async () => {
+  test('a restore stands that a member accepts after it was last heard, and so does that of a device in the grace period', async () => {
     const office = new Office();
     await office.fill();
     for (const id of ['p', 'q']) await collection(office.data[0]!, projects).delete(id);
@@ -158,11 +170,10 @@ describe('among members that are never all on', { timeout: 400_000 }, () => {
     const ann = await openMember({ ...device, role: 'leaf', listen: undefined, join: [] });
     await collection(ann, projects).restore('p');
     await ann.close();
-    const refused = refusedActions(await openLeaf(urlOf(office.members[0]!), device), [projects]);
-    await until(() => refused.get().length > 0);
-    expect(refused.get().flatMap(({ rows }) => rows.map(({ kind, id }) => `${kind} ${id}`))).toEqual(['restore p']);
+    await openLeaf(urlOf(office.members[0]!), device);
+    await until(() => office.data.every((store) => store.has('comments/p')));
 
-    while (office.keys().some((keys) => keys !== ONLY_Q)) await office.shift();
-    expect(collection(office.data[0]!, comments).query().ids.get()).toEqual(['q']);
+    await office.purgeDownTo(ALL);
+    expect(collection(office.data[0]!, comments).query().ids.get()).toEqual(['p', 'q']);
   });
 });

@@ -260,6 +260,8 @@ describe('the process', () => {
 });
 
 test.each<[object, string]>([
+  [{ scenario: 'members', members: 1, users: { ann: {}, bob: {} } }, 'a member for each user'],
+  [{ scenario: 'members', tabs: 2 }, 'has no devices'],
   [{ user: {} }, 'testApp has no option user.'],
   [{ collections: [guests] }, 'needs `collections`'],
   [{ collections: { guests: {} } }, 'needs `collections`'],

@@ -1,6 +1,6 @@
-/** Verified restores in a whole app, with tabs, restarts and two members. */
+/** The rule `restore` in a whole app, with tabs, restarts and two members. */
 import { expect, test } from 'vitest';
-import { counter, defineCollection, readRows, rowRules, set } from '../../../src/app/collections/index.ts';
+import { counter, defineCollection, rowRules, set } from '../../../src/app/collections/index.ts';
 import { testApp } from '../../../src/testing/app/test-app.ts';
 
 const cards = defineCollection('cards', { title: '', votes: counter(), tags: set<string>() }, { isOrdered: true });
@@ -10,17 +10,12 @@ test.each([6, 17])('each deleted row that returns is a restore (seed %i)', async
   const asked: string[] = [];
   await testApp({
     collections: { cards },
-    rules: rowRules(
-      cards,
-      {
-        // If two tabs bring one row back, the second finds it there. A delete allows only one restore.
-        insert: ({ id, reader }) => readRows(reader, cards).has(id) || asked.push('insert') > 0,
-        restore: () => asked.push('restore') > 0,
-        update: () => true,
-        delete: () => true,
-      },
-      { allowsInexactRestores: true },
-    ),
+    rules: rowRules(cards, {
+      insert: () => asked.push('insert') > 0,
+      restore: () => asked.push('restore') > 0,
+      update: () => true,
+      delete: () => true,
+    }),
     users: { ann: {}, bob: {} },
     setup: ({ collections }) => Promise.all(IDS.map((id) => collections.cards.insert({ id, votes: 2, tags: ['1'] }))),
     actions: {
