@@ -135,7 +135,9 @@ export class ValueCompensations {
     const compensatingValues = this.#compensatingValuesIn(entries);
     if (compensatingValues.length === 0) return [];
     if (isMarkPath(preJoinState.path))
-      return compensatingValues.filter(([, note]) => isMarkRemoved(note, preJoinState)).map(([entry]) => entry);
+      return compensatingValues
+        .filter(([mark, note]) => isMarkRemoved(mark, note, preJoinState))
+        .map(([entry]) => entry);
     const added = namesOf(preJoinState.added);
     const [isNewOutdated, isHeldOutdated] = [
       this.#outdatedOnArrival(preJoinState, entries),
@@ -329,10 +331,15 @@ const mayHaveReplaced = (event: Entry, entry: Entry, { refused }: CompensatingVa
 
 /**
  * Whether the sender has removed the original of a mark by itself, as Bob's restore does although Ann's was refused. A sender
- * that knows the refused write proves nothing: any later mark of Ann's would carry out her restore.
+ * that knows the refused write must name the mark's timestamp. Otherwise any later mark of Ann's would carry out her restore.
  */
-function isMarkRemoved({ original, refused, causes = [] }: CompensatingValue, state: PreJoinState): boolean {
+function isMarkRemoved(
+  mark: Entry,
+  { original, refused, causes = [] }: CompensatingValue,
+  state: PreJoinState,
+): boolean {
   const isKnown = (dot: Dot | null): boolean => dot !== null && state.theirCoverage.has(dot.actor, dot.n);
   const isSent = state.sent.some((each) => isSameDot(each, original));
-  return isKnown(original) && !isSent && ![refused, ...causes].some(isKnown);
+  const isNamed = ofKind(state.added, TOMBSTONE).some(({ expires }) => expires === mark.time);
+  return isKnown(original) && !isSent && (isNamed || ![refused, ...causes].some(isKnown));
 }
