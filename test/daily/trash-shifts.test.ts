@@ -60,6 +60,8 @@ class Office {
     this.#aheadMs += HOUR_MS;
     await this.#start(names);
     await this.#load();
+    // An idle space would connect its holders only after many sweeps.
+    if (this.#space !== undefined) await this.data[0]!.refresh('projects/p', { r: names.length });
     // Members report their times less often than they sweep. So each has looked at its trash after it has heard the other.
     await this.#hear();
     await this.#hear();

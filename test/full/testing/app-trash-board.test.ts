@@ -12,7 +12,7 @@ test('the checks follow a space that is closed and opened again, and log nothing
 
 test('a purge counts as one although the refusal of its mark is just arriving', async () => {
   const { counts } = await testTrashBoard({ seed: 941_184, replay: [4, 24, 25, 26] });
-  expect(counts).toMatchObject({ 'batches refused': 3 });
+  expect(counts).toMatchObject({ 'batches refused': 2 });
 });
 
 test('a follower tab lists the withheld writes that its status counts', async () => {

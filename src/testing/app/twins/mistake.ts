@@ -11,6 +11,7 @@ import { type Entry, ofKind } from '../../../../crdts/records/record.ts';
 import { EDITED, ID_SUFFIX, TRASHED, TRASHED_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
 import { collection } from '../../../app/collections/collection.ts';
 import type { Definition } from '../../../app/collections/schema/definition.ts';
+import { DEPENDS_ON_REFUSED } from '../../../core/replica/rules/validation/evaluator.ts';
 import { Random } from '../../kit/random.ts';
 import { EXPECTED_OF_ACTIONS } from '../device.ts';
 import { engineOf } from '../ledger.ts';
@@ -60,6 +61,16 @@ function hasDeleted(other: View, own: View, definition: Definition, id: string):
   return !isShown && liveAt(own, map + ID_SUFFIX).some((insert) => hasSeen(other, insert));
 }
 
-/** A restore leaves these fields behind, and rules may refuse them. The shown rows tell whether a row is in the trash. */
+/**
+ * A restore leaves these fields behind, and rules may refuse them. A delete is also refused, and listed, together with an earlier
+ * move out of its row (../moves.ts). The shown rows tell whether a row is deleted.
+ */
 export const withoutMarks = (facts: Facts): Facts =>
-  new Map([...facts].filter(([name]) => !name.includes(`.${TRASHED}`) && !name.includes(`.${EDITED}`)));
+  new Map(
+    [...facts].filter(
+      ([name]) => !name.includes(`.${TRASHED}`) && !name.includes(`.${EDITED}`) && !isDependentDelete(name),
+    ),
+  );
+
+const isDependentDelete = (name: string): boolean =>
+  /^the refusal of [^ .]+(\.~d)? = undefined/.test(name) && name.includes(DEPENDS_ON_REFUSED);
