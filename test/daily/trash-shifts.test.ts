@@ -72,8 +72,15 @@ class Office {
     // Each member counts that period from when it gets the purge.
     for (const names of ['ab', 'bc']) await this.shift(names);
     this.#aheadMs += GRACE_MS;
-    do await this.shift();
-    while (this.stored().some((each) => each !== keys));
+    const isMissed = (store: Store): boolean =>
+      store.status().members.some(({ peer }) => peer?.state === 'suspect' || peer?.state === 'down');
+    do {
+      await this.shift();
+      // The holder of a named space counts as away only once it is suspected.
+      if (this.#space !== undefined) await until(() => this.members.every(isMissed));
+      if (this.#space !== undefined) await this.data[0]!.refresh('projects/p', { r: 2 });
+      await this.#hear();
+    } while (this.stored().some((each) => each !== keys));
   }
 
   async #start(names: string): Promise<void> {
