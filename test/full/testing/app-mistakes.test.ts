@@ -39,6 +39,6 @@ test('it holds although an earlier edit of the row is refused', { timeout }, asy
 test('it fails if a rule refuses the undo, and prints the story', { timeout }, async () => {
   await expect(editing(false)).rejects.toMatchObject({
     facts: { violation: 'Law16' },
-    message: expect.stringMatching(/the row tasks\/[^]*ann deletes tasks\/., and undoes that/),
+    message: expect.stringMatching(/In the end:[^]*tasks\/[^]*ann deletes tasks\/., and undoes that/),
   });
 });

@@ -131,7 +131,9 @@ export class Members {
     let { retentionOf } = purger;
     Object.defineProperty(purger, 'retentionOf', {
       get: () => (this.#isRetentionHeld ? () => HELD_MS : retentionOf),
-      set: (given: Purger['retentionOf']) => (retentionOf = given),
+      set(given: Purger['retentionOf']) {
+        retentionOf = given;
+      },
     });
     this.#purgers.push(purger);
   }
