@@ -183,6 +183,7 @@ const FEATURES = [
     name: 'stocks',
     folders: ['crdts/stocks/', 'src/core/inspect/stock/', 'src/core/replica/stock/'],
     importers: [
+      'crdts/deletes/cover.ts',
       'crdts/handles/handles.ts',
       'crdts/handles/host.ts',
       'crdts/handles/map-kinds.ts',
@@ -219,6 +220,7 @@ const FEATURES = [
       'src/core/replica/data/pending-removals.ts',
       'src/core/replica/data/shown-records.ts',
       'src/core/replica/rules/validation/client-edits.ts',
+      'src/core/schema/deleting.ts',
     ],
   },
   {
