@@ -1,8 +1,8 @@
 /**
- * A row in the trash is *closed* once its retention is over, while its purge waits for members that are off. It cannot be restored
- * any more, but nothing is erased yet (src/api/store/features/trash-purge.ts).
+ * Reads the closures in the trash of 0.6.0. A row there was *closed* once its retention was over, while its purge waited for members
+ * that were off. It cannot be restored any more (src/api/store/features/old-trash.ts).
  *
- * A member closes a row by repeating its mark as a default, beside the original. Any other value beats a default. So a restore that
+ * A member closed a row by repeating its mark as a default, beside the original. Any other value beats a default. So a restore that
  * was made without knowing of the closure wins, and a further delete starts afresh.
  *
  * A closure without its original closes nothing. The row was erased concurrently, and a new row may have the id.
@@ -13,10 +13,8 @@
  */
 import { DEFAULT, rankOf } from '../causality/timestamp.ts';
 import { toByteString } from '../encoding/bytes.ts';
-import type { Path } from '../encoding/path.ts';
 import type { Entry } from '../records/record.ts';
-import type { Edit } from '../records/records.ts';
-import { addValue, rivals } from '../types/register.ts';
+import { rivals } from '../types/register.ts';
 
 export const isClosure = ({ kind, time }: Entry): boolean => kind === 'live' && rankOf(time) === DEFAULT;
 
@@ -26,9 +24,3 @@ export function closuresIn(entries: readonly Entry[]): Entry[] {
   if (mark === undefined || isClosure(mark)) return [];
   return entries.filter((each) => isClosure(each) && toByteString(each.body) === toByteString(mark.body));
 }
-
-/** `entries` are those of `~trashed` at `path`, and have a mark. */
-export const closureOf = (path: Path, entries: readonly Entry[]): Edit => ({
-  ...addValue(path, rivals(entries, 0)[0]!.body, 0),
-  origin: 'default',
-});
