@@ -6,9 +6,12 @@
  * parent, by changing a cascading reference.
  */
 import type { Dot } from '../../../../crdts/causality/dot.ts';
-import type { Deletion } from '../../../../crdts/deletes/mark.ts';
+import { storedOf } from '../../../../crdts/deletes/cover.ts';
+import { type Deletion, deletionsIn } from '../../../../crdts/deletes/mark.ts';
 import { isMarkPath } from '../../../../crdts/deletes/mark-path.ts';
 import { keyPrefix, keyPrefixOf, nameAt, type Path, keysPrefix } from '../../../../crdts/encoding/path.ts';
+import { addToGroup } from '../../../../crdts/ordered/groups.ts';
+import { unhide } from '../../../../crdts/records/hidden.ts';
 import type { Edit } from '../../../../crdts/records/records.ts';
 import type { SpaceAccess } from '../../../api/access/contract.ts';
 import {
@@ -47,12 +50,22 @@ export function deleteSourceOf(source: Source): DeleteSource {
     scan: (start, end, reverse) => access.scan(start, end, reverse),
     nowMs: () => access.nowMs(),
     wholeCounter: (path) => shared.replica?.read(path).entries ?? [],
-    markedBy(id) {
-      // The replica has not indexed the marks of a running batch, or of a follower tab's unanswered writes.
-      const unapplied = [...(source.touched ?? []), ...(access.unapplied ?? []).map(({ path }) => path)];
-      return [...(shared.replica?.markedBy(id) ?? []), ...unapplied.filter(isMarkPath).map(keyPrefixOf)];
-    },
+    markedBy: (id) => [...(shared.replica?.markedBy(id) ?? []), ...(unindexedMarks(source).get(id) ?? [])],
   };
+}
+
+/** By the paths that a running batch has touched, of which `count` are read. Otherwise many restores in one batch would be quadratic. */
+const unindexed = new WeakMap<readonly Path[], { readonly count: number; readonly keys: Map<string, Path[]> }>();
+
+/** Returns the keys that a running batch, or a follower tab's unanswered write, has marked, by the id of the delete. */
+function unindexedMarks({ access, touched }: Source): ReadonlyMap<string, readonly Path[]> {
+  const known = touched === null ? undefined : unindexed.get(touched);
+  const keys = known?.keys ?? new Map<string, Path[]>();
+  const unapplied = known ? [] : (access.unapplied ?? []).map(({ path }) => path);
+  for (const path of [...unapplied, ...(touched?.slice(known?.count) ?? [])].filter(isMarkPath))
+    for (const { id } of deletionsIn(storedOf(unhide(access.entries(path))))) addToGroup(keys, id, keyPrefixOf(path));
+  if (touched !== null) unindexed.set(touched, { count: touched.length, keys });
+  return keys;
 }
 
 /** Returns the edits that delete a row with its documents, files and cascading children, and clear the other references to them all. */

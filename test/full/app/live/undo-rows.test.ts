@@ -19,6 +19,7 @@ import { fakeLocalStorage } from '../../../support/browser/local-storage.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { openLeaf, openProxied } from '../../../support/features/files.ts';
 import { afterEachTidy, codeThrown, later, openStore, until } from '../../../support/stores.ts';
+import { workOf } from '../../../support/work.ts';
 
 afterEachTidy();
 
@@ -279,4 +280,18 @@ describe('under row rules', () => {
     await server.projects.restore('r');
     expect(server.tasks.get('t')?.project).toBe('r');
   });
+});
+
+test('the undo of many deletes in one batch takes linear work', async () => {
+  const workFor = async (count: number): Promise<number> => {
+    const { store, projects } = appOn(await openStore({ storage: 'memory' }));
+    const ids = Array.from({ length: count }, (_, at) => `p${at}`);
+    await store.batch(() => ids.forEach((id) => void projects.insert({ id, name: id })));
+    const history = undoHistory(store);
+    await store.batch(() => ids.forEach((id) => void projects.delete(id)));
+    const work = workOf(() => void history.undo());
+    expect(projects.count().get()).toBe(count);
+    return work;
+  };
+  expect((await workFor(400)) / (await workFor(100))).toBeLessThan(5);
 });
