@@ -79,12 +79,15 @@ export function overLeftovers(
   edits: readonly Edit[],
   unclaimed: readonly UnclaimedEdit[],
 ): Edit[] {
-  const kept = new Set(unclaimed.flatMap(({ path, isStockFlag }) => (isStockFlag ? [] : path)));
-  return [
-    ...editsOfHiding(host, map, (path) => !kept.has(path)),
-    ...edits.map((edit) => (kept.has(edit.path) && typeOf(edit.path) === 'register' ? beside(edit) : edit)),
-  ];
+  const kept = keptPathsOf(unclaimed);
+  return [...editsOfHiding(host, map, (path) => !kept.has(path)), ...besideKept(edits, kept)];
 }
+
+export const keptPathsOf = (unclaimed: readonly UnclaimedEdit[]): Set<Path> =>
+  new Set(unclaimed.flatMap(({ path, isStockFlag }) => (isStockFlag ? [] : path)));
+
+export const besideKept = (edits: readonly Edit[], kept: ReadonlySet<Path>): Edit[] =>
+  edits.map((edit) => (kept.has(edit.path) && typeOf(edit.path) === 'register' ? beside(edit) : edit));
 
 /** Changes the edit of a register so that it adds its value beside the existing ones, instead of replacing them. */
 export const beside = (edit: Edit): Edit => ({

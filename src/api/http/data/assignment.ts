@@ -39,6 +39,8 @@ import { expiryOf, liveEntries } from '../../../../crdts/records/record.ts';
 import type { Edit } from '../../../../crdts/records/records.ts';
 import { suffixOf } from '../../../../crdts/rows/row-layout.ts';
 import { StockHandle } from '../../../../crdts/stocks/stock.ts';
+import { editsOfNewStock } from '../../../../crdts/stocks/stock-records.ts';
+import { randomNumber } from '../../../platform/system/row-ids.ts';
 import { STOCK } from '../../../../crdts/stocks/stock-path.ts';
 import { addToCounter, counterValue } from '../../../../crdts/types/counter.ts';
 import { additionsOf } from '../../../../crdts/types/counter-additions.ts';
@@ -58,6 +60,8 @@ export interface AssignmentOptions {
   readonly isMerged: boolean;
   /** Refuses a value that its field's type cannot hold. Otherwise that value becomes a register. */
   readonly isStrict: boolean;
+  /** The map is a row that takes the id of a deleted one. A late change to that row's stock must not apply to it. */
+  readonly isInsert?: boolean;
   /** The expiry time of every given value, or 0 for none. If undefined, only the unchanged values keep theirs. */
   readonly expires?: number | undefined;
   /** The type of a field that the outermost map lacks. It must fit the value. Default: a register. */
@@ -241,6 +245,7 @@ export class Assignment {
     if (hasStock(this.#host, map)) return checkUnchanged(this.#host, map, amount);
     checkFirstAmount(map, amount);
     this.changeCount++;
+    if (this.#options.isInsert) this.#write(editsOfNewStock(this.#host, map, randomNumber()));
     new StockHandle(this.#host, map).add(Number(amount));
   }
 

@@ -11,11 +11,19 @@ import { expiryAt, groupsIn, type Host, readRecord } from '../../../../crdts/han
 import { endOfName, fieldPrefix, nameAt, type Path, typed } from '../../../../crdts/encoding/path.ts';
 import { expiryOf, liveEntries } from '../../../../crdts/records/record.ts';
 import type { Edit } from '../../../../crdts/records/records.ts';
+import {
+  besideKept,
+  keptPathsOf,
+  mayHaveLeftovers,
+  overLeftovers,
+  type UnclaimedEdit,
+} from '../../../../crdts/rows/leftovers.ts';
 import { EDITED, EDITED_SUFFIX, ID, ID_SUFFIX, ORDER, ORDER_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
 import { setRegister } from '../../../../crdts/types/register.ts';
 import { turnOn } from '../../../../crdts/types/toggle.ts';
 import type { Value } from '../../../../crdts/encoding/value.ts';
 import { ITEMS_MAX } from '../../../core/inspect/listing.ts';
+import { unclaimedIn } from '../../../core/replica/outcomes/lost-rows.ts';
 import type { BatchingHost, Writes } from '../../types/hosts.ts';
 import { fromAnswer } from '../json.ts';
 import { invalidRequest } from '../request.ts';
@@ -66,9 +74,13 @@ export interface Typing {
 
 /** Throws `InvalidRequest`, and as `Assignment`. Nothing is written then. */
 export function putMap(place: Place<Writes>, body: Body, isMerged: boolean, { columns, described }: Typing): Writes {
-  const host = batchingHostAt(place);
+  const batching = batchingHostAt(place);
   const { path: map } = place.map();
   const given = described?.fields ?? fromAnswer(body['value']);
+  const isOverDeleted =
+    isFields(given) && ID in given && hasOwnId(batching, map, given[ID]) && mayHaveLeftovers(batching, map);
+  const unclaimed = isOverDeleted ? unclaimedIn(batching as Host<Writes>, map) : [];
+  const host = unclaimed.length === 0 ? batching : besideUnclaimed(batching, unclaimed);
   const expires = expiresOf(host, body) ?? (isFields(given) && endsExpiry(host, map, given) ? 0 : undefined);
   const isRow = isFields(given) && (isMerged || ID in given) && isTypedRow(host, map);
   // A counter cannot expire.
@@ -76,7 +88,7 @@ export function putMap(place: Place<Writes>, body: Body, isMerged: boolean, { co
   const named = namedTypes(host, map, given, body, described?.translated);
   const typeOfNew = (field: string, value: Value): FieldType =>
     named.get(field) ?? (hasColumns ? columns.typeFor(nameAt(map, 0), field, value) : 'register');
-  const options = { isMerged, isStrict: isRow, typeOfNew, declared: described?.declared };
+  const options = { isMerged, isStrict: isRow, isInsert: isOverDeleted, typeOfNew, declared: described?.declared };
   const assignment = new Assignment(host, { ...options, expires });
   const isList = Array.isArray(given) && assignment.fits(map, given);
   const { [EDITED]: edited, ...others } = isList ? {} : fieldsOf(given);
@@ -84,8 +96,9 @@ export function putMap(place: Place<Writes>, body: Body, isMerged: boolean, { co
   const isMarked = edited === true && ID in others;
   const value = isMarked ? others : (given as Fields | readonly Value[]);
   const spared = (isRow || isMarked ? [EDITED, ORDER] : []).concat(described?.spared ?? []);
-  return host.batch(
+  return batching.batch(
     () => {
+      if (isOverDeleted) batching.write(overLeftovers(batching, map, [], unclaimed));
       const wasExpiring = expires === undefined && expiresWhole(host, map);
       assignment.map(map, value, spared);
       for (const name of described?.emptied ?? []) assignment.remove(typed(fieldPrefix(map, name), 'register'));
@@ -97,6 +110,22 @@ export function putMap(place: Place<Writes>, body: Body, isMerged: boolean, { co
     },
     { reliesOn: assignment.compared },
   );
+}
+
+/** A PUT over a deleted row is an insert. It must neither see nor replace the late edits that their writers have yet to find. */
+function besideUnclaimed(host: BatchingHost, unclaimed: readonly UnclaimedEdit[]): Host<Writes> {
+  const kept = keptPathsOf(unclaimed);
+  return {
+    entries: (path) => (kept.has(path) ? [] : host.entries(path)),
+    *scan(start, end, reverse) {
+      for (const record of host.scan(start, end, reverse)) if (!kept.has(record[0])) yield record;
+    },
+    write: (edits) => host.write(besideKept(edits, kept)),
+    nowMs: () => host.nowMs(),
+    check: (options, name) => host.check?.(options, name),
+    positions: host.positions!,
+    stocks: host.stocks,
+  };
 }
 
 /** As after the app's `insert`, a concurrent move wins. */

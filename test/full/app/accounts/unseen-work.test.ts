@@ -2,7 +2,14 @@
 import { expect, test } from 'vitest';
 import { Client } from '../../../../src/api/client/index.ts';
 import { refusedActions } from '../../../../src/app/accounts/index.ts';
-import { collection, counter, defineCollection, rowRules, stock } from '../../../../src/app/collections/index.ts';
+import {
+  collection,
+  counter,
+  defineCollection,
+  rowRules,
+  schemaRule,
+  stock,
+} from '../../../../src/app/collections/index.ts';
 import { generateKey, issueToken, type OpenOptions, type Store } from '../../../../src/index.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { openLeaf } from '../../../support/features/files.ts';
@@ -117,3 +124,21 @@ test('of two concurrent inserts, a delete hides only the amount that it has seen
   await meet();
   expect([hub.products.get('cup')?.left, office.products.get('cup')?.left, hub.listed()]).toEqual([5, 5, []]);
 });
+
+test.each(['insert', 'PUT', 'merging PUT'])(
+  "a client's %s of the id replaces no edit that its writer has yet to list",
+  async (way) => {
+    const { hub, device, meet, client } = await setUp(undefined, [schemaRule(PRODUCTS)]);
+    const phone = await device('phone');
+    await phone.products.update('tea', EDIT);
+    await phone.store.synced();
+    await phone.store.pauseSync();
+    await meet();
+    const value = { id: 'tea', name: 'Mate', views: 1, left: 1 };
+    const query = { type: 'map', merge: way !== 'PUT' };
+    if (way === 'insert') await collection(client(), PRODUCTS).insert(value);
+    else await client().request('PUT', '/v1/keys/products/tea', { query, body: { value } });
+    expect(hub.products.get('tea')).toEqual({ ...value, views: 3 });
+    expect(hub.store.map('products/tea').field('name').register().conflicts()).toEqual(['Mate', 'Green tea']);
+  },
+);
