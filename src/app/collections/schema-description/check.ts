@@ -130,9 +130,15 @@ class Comparison {
     return [...this.#tallies.values()]
       .flat()
       .flatMap(({ collection, difference: { field, message, harm }, ...rows }) => {
-        if (harm === 'with rows' && rows.rowCount === 0) return [];
+        if (harm.endsWith('with rows') && rows.rowCount === 0) return [];
         return [
-          { collection, ...(field !== undefined && { field }), isBreaking: harm !== 'warning', message, ...rows },
+          {
+            collection,
+            ...(field !== undefined && { field }),
+            isBreaking: !harm.startsWith('warning'),
+            message,
+            ...rows,
+          },
         ];
       });
   }

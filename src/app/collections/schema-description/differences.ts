@@ -13,7 +13,7 @@ import { RETENTION_MS } from '../../../core/schema/deleting.ts';
 
 /** Which stored rows a difference concerns. */
 export type Probe =
-  | { readonly type: 'all' }
+  | { readonly type: 'all' | 'trashed' }
   | { readonly type: 'filled' | 'empty' | 'invalid' | 'orphaned'; readonly field: FieldDescription }
   | { readonly type: 'duplicate'; readonly names: readonly string[] };
 
@@ -21,8 +21,8 @@ export interface Difference {
   /** Absent if it is about the collection. */
   readonly field?: string;
   readonly message: string;
-  /** `with rows` is breaking if the probe finds rows, and otherwise not worth a word. */
-  readonly harm: 'breaking' | 'warning' | 'with rows';
+  /** `with rows` is breaking if the probe finds rows, and otherwise not worth a word. `warning with rows` is then only a warning. */
+  readonly harm: 'breaking' | 'warning' | 'with rows' | 'warning with rows';
   readonly probe?: Probe;
 }
 
@@ -38,7 +38,9 @@ export function differencesOf(before: CollectionDescription | undefined, next: D
   return [
     ...next.fields.flatMap((field) => ofField(before, field)),
     ...after.uniques.flatMap((names) => ofUnique(before, after, names)),
-    ...(before === undefined ? [] : [...ofRemovedParts(before, after), ...ofRetention(before, after)]),
+    ...(before === undefined
+      ? []
+      : [...ofRemovedParts(before, after), ...ofRetention(before, after), ...ofOldTrash(before, after)]),
   ];
 }
 
@@ -178,6 +180,16 @@ function ofRetention(before: CollectionDescription, after: CollectionDescription
   if (toMs >= fromMs) return [];
   const message = `Its trash keeps rows for ${retentionText(toMs)}, instead of ${retentionText(fromMs)}. Members purge those that have been there longer.`;
   return [{ message, harm: 'warning' }];
+}
+
+/** The trash of 0.6.0 hides a row only while its collection has the option `trash`. */
+function ofOldTrash(before: CollectionDescription, after: CollectionDescription): Difference[] {
+  if ((before.trash === undefined) === (after.trash === undefined)) return [];
+  const message =
+    after.trash === undefined
+      ? 'Its option trash is removed. The rows that 0.6.0 has put in the trash show again, with their children. Purge them first.'
+      : 'It gets the option trash. The rows that 0.6.0 has put in an earlier trash are hidden again.';
+  return [{ message, harm: 'warning with rows', probe: { type: 'trashed' } }];
 }
 
 function ofRemovedParts(before: CollectionDescription, after: CollectionDescription): Difference[] {

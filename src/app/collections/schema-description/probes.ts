@@ -1,4 +1,4 @@
-/** Finds the stored rows that a difference between two versions concerns (differences.ts). Deleted rows are not read. */
+/** Finds the stored rows that a difference between two versions concerns (differences.ts). Deleted rows are not read, unless they are in the trash of 0.6.0. */
 import { ID, TRASHED } from '../../../../crdts/rows/row-layout.ts';
 import type { Value } from '../../../../crdts/encoding/value.ts';
 import type { DescribedCollection } from '../../../core/schema/catalog.ts';
@@ -6,7 +6,7 @@ import type { FieldDescription } from '../../../core/schema/description.ts';
 import { isFilled } from '../../../core/schema/row-checks.ts';
 import { isAbsent, placeOf } from '../../../core/schema/row-state.ts';
 import { keyOf } from '../schema/equality.ts';
-import { listedRows } from '../remote/remote-parents.ts';
+import { hasTrashMark, listedRows } from '../remote/remote-parents.ts';
 import { type Probe, twinIn } from './differences.ts';
 import type { ListedRow, RemoteRows } from '../../../api/client/index.ts';
 
@@ -32,6 +32,8 @@ export class Prober {
     switch (probe.type) {
       case 'all':
         return page.rows;
+      case 'trashed':
+        return page.rows.filter(hasTrashMark);
       case 'filled':
         return page.rows.filter((row) => storedIn(row, probe.field) !== undefined);
       case 'empty':
