@@ -232,7 +232,8 @@ const warned = new WeakSet<PlaceOptions>();
 
 function printWritten(options: PlaceOptions, answer: Partial<Written>): Promise<void> | undefined {
   if (options.json) return printJson(answer);
-  for (const warning of answer.warnings ?? []) note(`Stored, but not shown: ${warning}.`);
+  const heading = answer.isTrashed ? 'Deleted, but not all' : 'Stored, but not shown';
+  for (const warning of answer.warnings ?? []) note(`${heading}: ${warning}.`);
   if (answer.isSloppy !== true || warned.has(options)) return undefined;
   warned.add(options);
   note('The write relies on members that do not hold the space. Reads may miss it until its holders are back.');

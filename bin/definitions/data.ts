@@ -151,7 +151,7 @@ type and its time to live, unless you pass --string or --ttl.`,
     .action(async (key: string, value: string, options: WriteOptions) => (await write()).set(key, value, options));
 
   withW(placeCommand(program, 'del', 'Delete keys: all their types, or only the one given with --type.', TYPES, KEYS))
-    .option('--cascade', "fail unless the node knows the row's collection")
+    .option('--cascade', "fail if the node does not know the row's collection, or a child is read-only")
     .addHelpText('after', '\nA row of a known collection goes to the trash, with its children, documents and files.')
     .addHelpText(
       'after',

@@ -40,7 +40,7 @@ export interface WriteOptions extends WaitOptions {
 export interface DeleteOptions extends WriteOptions {
   /**
    * Throws `InvalidRequest` unless the key is a row of a collection that the node knows. Such a row goes to the trash with its
-   * cascade in any case. Default: false.
+   * cascade in any case. Throws `NotPermitted`, instead of a warning, if the token may only read a child. Default: false.
    */
   readonly cascade?: boolean | undefined;
 }

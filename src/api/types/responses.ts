@@ -41,7 +41,7 @@ export interface Written {
   readonly acknowledged?: readonly string[];
   /** Whether the write relies on members that are not holders of its space. Present only if `sloppy` was set. */
   readonly isSloppy?: boolean;
-  /** Each warning names a row and a field that the app does not show. Omitted if there are no warnings. */
+  /** Each warning names a row and a field that the app does not show, or what a delete has left. Omitted if there are no warnings. */
   readonly warnings?: readonly string[];
 }
 

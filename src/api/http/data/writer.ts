@@ -14,6 +14,7 @@ import type { Place } from '../../../../crdts/handles/handles.ts';
 import { fieldPrefix, keyPrefix, nameAt } from '../../../../crdts/encoding/path.ts';
 import { ID, ORDER, TRASHED } from '../../../../crdts/rows/row-layout.ts';
 import type { Value } from '../../../../crdts/encoding/value.ts';
+import { holdsAll } from '../../../core/cluster/prefixes.ts';
 import type { Catalog, DescribedCollection } from '../../../core/schema/catalog.ts';
 import type { DescribedField } from '../../../core/schema/described-field.ts';
 import {
@@ -29,7 +30,7 @@ import type { ApiPlaces, BatchingPlaces } from '../../types/api-store.ts';
 import { fromAnswer, fromJson, toJson } from '../json.ts';
 import { invalidRequest } from '../request.ts';
 import type { Body, Call } from '../route.ts';
-import { mayRead, mayWrite } from '../server/callers.ts';
+import { checkKey, mayRead, mayWrite } from '../server/callers.ts';
 import { type Fields, isFields, thingsAt } from './assignment.ts';
 import { catalogForWrites } from './catalog.ts';
 import { ColumnTypes } from './column-types.ts';
@@ -37,7 +38,7 @@ import type { AskedType } from './kinds.ts';
 import { endOfOrder } from './order-end.ts';
 import { checkPut, isBlindPut, type Put, putValue } from './put.ts';
 import { type DeleteScope, deleteSourceOf, editsOfRowDelete, writeSlices } from './rows/cascade.ts';
-import { CheckedRow, checkRows, takenIdIssue } from './rows/check.ts';
+import { CheckedRow, checkRows, takenIdIssue, WARNINGS_MAX } from './rows/check.ts';
 import { RowRelations } from './rows/relations.ts';
 import { spaceOf } from './rows/lookups.ts';
 import { describedEdits, describedObject, describedValue, type RowTarget } from './rows/values.ts';
@@ -92,7 +93,7 @@ export class Writer {
   readonly #guesses = new Map<string, ColumnTypes>();
   /** By collection: the last position that this request has written. */
   readonly #lastPositions = new Map<string, string>();
-  #warnings: readonly string[] = [];
+  readonly #warnings = new Set<string>();
 
   /** `view` is the request's, if `places` adds a limit to it. */
   constructor(call: Call, places: BatchingPlaces, view = places) {
@@ -153,16 +154,16 @@ export class Writer {
     }
   }
 
-  /** For the response, after the check. */
+  /** For the response, after the write has been awaited. */
   get warningsField(): { readonly warnings?: readonly string[] } {
-    return this.#warnings.length === 0 ? {} : { warnings: this.#warnings };
+    return this.#warnings.size === 0 ? {} : { warnings: [...this.#warnings].slice(0, WARNINGS_MAX) };
   }
 
   #check(): void {
     if (this.#rows.size === 0) return;
     const { isHint, caller } = this.#call;
     const relations = isHint ? undefined : new RowRelations(this.host, (key) => mayRead(caller, key));
-    this.#warnings = checkRows([...this.#rows.values()], relations);
+    for (const warning of checkRows([...this.#rows.values()], relations)) this.#warnings.add(warning);
   }
 
   // ---------------------------------------------------------------- planning
@@ -316,20 +317,35 @@ export class Writer {
 
   readonly #mayWrite = (key: string): boolean => mayWrite(this.#call.caller, key);
 
-  #scope(outline: Catalog | undefined): DeleteScope {
-    return { host: this.host, catalogs: this.#catalogs(outline), mayWrite: this.#mayWrite };
+  /** With `isStrict`, a child that the caller may read but not write fails the delete. */
+  #scope(root: string, outline: Catalog | undefined, isStrict = false): DeleteScope {
+    const { caller } = this.#call;
+    const onSearch = (collection: string, keys: readonly string[]): void => {
+      const left = keys.find((key) => mayRead(caller, key) && !mayWrite(caller, key));
+      if (left !== undefined && isStrict) checkKey(caller, left, true);
+      // The warning must not depend on rows that the caller may not read. With an outline, it could search their fields.
+      if (left !== undefined || !holdsAll(caller.prefixes, [`${collection}/`]))
+        this.#warnings.add(`${root}: rows of ${collection} that the caller may not write keep their references`);
+    };
+    return { host: this.host, catalogs: this.#catalogs(outline), mayWrite: this.#mayWrite, onSearch };
+  }
+
+  #writeDelete(root: string, edits: readonly Edit[]): Writes {
+    return writeSlices(this.#viewHost, edits, ({ message }) =>
+      this.#warnings.add(`${root}: some of its children were refused, and stay as orphans (${message})`),
+    );
   }
 
   /** Deletes a row as its collection does, with as much of the cascade as is known. Throws `InvalidRequest`, `indexNotReady`. */
-  deleteRow({ key, fields }: Address, type: AskedType | undefined, outline?: Catalog): () => Change {
+  deleteRow({ key, fields }: Address, type: AskedType | undefined, outline?: Catalog, isStrict = false): () => Change {
     if (fields.length > 0 || (type ?? 'map') !== 'map')
       throw invalidRequest("'row' and 'cascade' delete a whole row. Omit the field and the type.");
     const place = this.places.key(key);
     // No key without a slash can have a mark.
     if (key.lastIndexOf('/') < 1) return () => ({ place, type, written: remove(place, 'map') });
-    const edits = editsOfRowDelete(this.#scope(outline), key);
+    const edits = editsOfRowDelete(this.#scope(key, outline, isStrict), key);
     return () => {
-      const written = writeSlices(this.#viewHost, edits);
+      const written = this.#writeDelete(key, edits);
       // What the batch has written to these rows is hidden now, also a cleared reference.
       for (const each of markedKeysOf(edits).filter((one) => this.#rows.has(one))) {
         if (existsAt(this.host, each)) this.#rows.get(each)!.registers.clear();
@@ -339,10 +355,10 @@ export class Writer {
     };
   }
 
-  /** Like `deleteRow`, but throws `InvalidRequest` if the collection is unknown. */
+  /** Like `deleteRow`, but throws `InvalidRequest` if the collection is unknown, and `NotPermitted` for a child that is read-only. */
   cascade(address: Address, type: AskedType | undefined, outline?: Catalog): () => Change {
     if (address.fields.length > 0 || this.#knownAt(address.key, outline) !== undefined)
-      return this.deleteRow(address, type, outline);
+      return this.deleteRow(address, type, outline, true);
     throw invalidRequest(
       `'cascade' needs a row of a collection, but the node knows none for ${JSON.stringify(address.key)}. See "hearsay schema".`,
     );
@@ -390,7 +406,7 @@ export class Writer {
     if (!this.#isInOldTrash(key))
       return void this.host.write(editsOfPurge(deleteSourceOf(this.host), keyPrefix(key), force));
     this.#rows.delete(key);
-    void writeSlices(this.#viewHost, editsOfRowDelete(this.#scope(outline), key, force ? 'erasing' : 'final'));
+    void this.#writeDelete(key, editsOfRowDelete(this.#scope(key, outline), key, force ? 'erasing' : 'final'));
   }
 
   // ---------------------------------------------------------------- rows and registers

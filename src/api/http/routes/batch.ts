@@ -64,7 +64,7 @@ const stepsOf = (call: Call): Step[] =>
   (call.body['operations'] as readonly Body[]).map((operation, at) => naming(at, () => stepOf(operation, call)));
 
 async function applyOnce(call: Call, places: ApiView, steps: readonly Step[]): Promise<object> {
-  let warningsField = {};
+  let last: Writer | undefined;
   const compose = (): void => {
     const isOneCascade = steps.length === 1 && steps[0]!.isCascade;
     const writer = new Writer(call, isOneCascade ? places : withReadBudget(hostOf(places)), places);
@@ -74,10 +74,10 @@ async function applyOnce(call: Call, places: ApiView, steps: readonly Step[]): P
       naming(at, () => apply(writer));
     }
     writer.finishBatch();
-    warningsField = writer.warningsField;
+    last = writer;
   };
   const written = await orEarlierAttempt(call, places, STATE_CODES, () => places.withStock(compose));
-  return { ...receiptOf(call, written), ...warningsField };
+  return { ...receiptOf(call, written), ...last?.warningsField };
 }
 
 /** Adds the index of the operation to the errors of `run`. */

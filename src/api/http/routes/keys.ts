@@ -96,7 +96,7 @@ const READ_ANSWER: Schema = {
 
 export const WARNINGS: Schema = {
   ...list(TEXT),
-  description: 'Up to 20 warnings. Each names a row and a field that the app does not show.',
+  description: 'Up to 20 warnings. Each names a row and a field that the app does not show, or what a delete has left.',
 };
 
 const WRITTEN = object(
@@ -313,7 +313,8 @@ export const KEY_ROUTES: readonly Route[] = [
       ...WRITE.query,
       cascade: {
         schema: BOOLEAN,
-        description: "Fail unless the node knows the row's collection, and so its children, documents and files.",
+        description:
+          "Fail if the node does not know the row's collection, or if the caller may only read one of its children.",
       },
       row: {
         schema: BOOLEAN,

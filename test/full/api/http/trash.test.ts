@@ -18,8 +18,9 @@ import {
 } from '../../../../src/app/collections/index.ts';
 import { afterEachTidy, openStore, QUICK, temporaryDir, later } from '../../../support/stores.ts';
 import { accessOf } from '../../../../src/api/access/contract.ts';
-import { generateKey, openReadOnly } from '../../../../src/index.ts';
+import { generateKey, issueToken, openReadOnly } from '../../../../src/index.ts';
 import { collect } from '../../../support/collect.ts';
+import { run } from '../../../support/processes/cli-process.ts';
 
 afterEachTidy();
 
@@ -294,12 +295,104 @@ test('a delete and its restore may be larger than a batch, also under an idempot
   expect(count()).toBe(10_502);
 }, 120_000);
 
-test('a child that the token may not write stays an orphan', async () => {
-  const { store, url } = await memberWith('a push', yes, generateKey());
-  const token = await store.createToken({ name: 'script', mode: 'write', prefixes: ['projects/', 'pins/'] });
-  await new Client(url, { token }).key('projects/a').delete();
-  expect([store.has('projects/a'), store.map('pins/a').has('project')]).toEqual([false, false]);
-  expect(collection(store, tasks).problems.get()).toMatchObject([{ id: 'a' }]);
+describe('a token with prefixes', () => {
+  async function scriptWith(rights: { read?: string[]; write: string[] }) {
+    const key = generateKey();
+    const { store, url, client } = await memberWith('a push', yes, key);
+    return { store, admin: client, script: new Client(url, { token: issueToken(key, { user: 'ann', ...rights }) }) };
+  }
+  const warnings = [expect.stringContaining('rows of tasks that the caller may not write')];
+
+  test('is told that a child which it may not write stays an orphan', async () => {
+    const { store, script } = await scriptWith({ read: [''], write: ['projects/', 'pins/'] });
+    await expect(script.key('projects/a').delete({ cascade: true })).rejects.toMatchObject({ code: 'NotPermitted' });
+    expect(await script.key('projects/a').delete()).toMatchObject({ warnings });
+    expect([store.has('projects/a'), store.map('pins/a').has('project')]).toEqual([false, false]);
+    expect(collection(store, tasks).problems.get()).toMatchObject([{ id: 'a' }]);
+    await collection(script, projects).insert({ id: 'c', name: 'c' });
+    expect(await collection(script, projects).delete('c')).not.toHaveProperty('warnings');
+  });
+
+  test('neither hides nor finds the rows of others with an outline', async () => {
+    const { store, script } = await scriptWith({ write: ['mine/'] });
+    const outline = [
+      { name: 'mine' },
+      { name: 'tasks', references: [{ field: 'title', collection: 'mine', onDelete: 'cascade' as const }] },
+    ];
+    for (const id of ['Dig', 'Rest']) {
+      await script.rows.insert(`mine/${id}`, []);
+      expect(await script.batch([{ key: `mine/${id}`, type: 'row', op: 'delete', outline }])).toMatchObject({
+        warnings,
+      });
+    }
+    expect([...store.keys('tasks/')]).toEqual(['tasks/a', 'tasks/b']);
+    const large = Array(129).fill(outline[1]);
+    await expect(script.batch([{ key: 'mine/a', type: 'row', op: 'delete', outline: large }])).rejects.toThrow(
+      'at most 128',
+    );
+  });
+
+  test('neither lists, restores nor purges the rows of others', async () => {
+    const { admin, script } = await scriptWith({ read: ['tasks/'], write: ['pins/'] });
+    await collection(admin, tasks).delete('b');
+    await collection(admin, projects).delete('a');
+    const list = (prefix: string, after?: string) =>
+      script.request('GET', '/v1/rows', { query: { trashed: true, prefix, after } });
+    const refused = [
+      () => list(''),
+      () => list('projects/'),
+      () => collection(script, tasks).restore('b'),
+      () => collection(script, tasks).purge('b'),
+    ];
+    for (const call of refused) await expect(call(), String(call)).rejects.toMatchObject({ code: 'NotPermitted' });
+    expect((await list('tasks/', 'a')).json).toMatchObject({ items: [{ key: 'tasks/b' }], next: null });
+  });
+});
+
+test('the caller is told if a rule refuses a later slice of a large delete', async () => {
+  const key = generateKey();
+  const store = await openStore({
+    storage: 'memory',
+    listen: { port: 0 },
+    key,
+    validate: (write) => write.key !== 'tasks/z' || 'This one stays.',
+  });
+  await collection(store, projects).insert({ id: 'a' });
+  await store.batch(() => {
+    for (const id of [...Array(2_000).keys(), 'z']) void collection(store, tasks).insert({ id: `${id}`, project: 'a' });
+  });
+  const client = new Client(`http://127.0.0.1:${store.port}`, { token: issueToken(key, { user: 'ann', write: [''] }) });
+  expect(await collection(client, projects).delete('a')).toMatchObject({
+    warnings: [expect.stringMatching(/^projects\/a: .*orphans.*This one stays/)],
+  });
+  expect([store.has('tasks/0'), store.has('tasks/z')]).toEqual([false, true]);
+});
+
+test('the file of a deleted row is absent, and returns with the restore', async () => {
+  const { client } = await memberWith('nowhere');
+  const albums = collection(client, defineCollection('albums', {}, { files: ['photos'] }));
+  const key = 'albums/a/photos/1';
+  await albums.insert({ id: 'a' });
+  await client.files.put(key, new Blob(['Sun']));
+  const read = async () => [
+    (await client.files.info(key))?.size,
+    await (await client.files.get(key))?.text(),
+    (await collect(client.files.list('albums/'))).length,
+  ];
+  await albums.delete('a');
+  expect([await read(), await client.files.delete(key)]).toEqual([[undefined, undefined, 0], false]);
+  await albums.restore('a');
+  expect(await read()).toEqual([3, 'Sun', 1]);
+});
+
+test('diff names the delete of a row, and its restore', async () => {
+  const { store, url, client } = await memberWith('a push');
+  const other = await openStore({ storage: 'memory', listen: { port: 0 } });
+  const diff = async () => (await run(['diff', url, `http://127.0.0.1:${other.port}`])).out;
+  await store.delete('pins/a');
+  expect(await diff()).toMatch(/^pins\/a\trow\t[^\t]+\tdelete\t/m);
+  await collection(client, pins).restore('a');
+  expect(await diff()).not.toMatch(/\tdelete\t|~d/);
 });
 
 test('the trash is listed in pages, in both directions', async () => {
@@ -373,8 +466,8 @@ test('a new row does not inherit the mark of a delete that has met a purge', asy
   expect(await collection(client, tasks).count()).toBe(4);
 });
 
-test('a check of the schema warns only of a shorter retention', async () => {
-  const { client } = await memberWith('a push');
+test('a check of the schema warns of a shorter retention, and of rows in the trash of 0.6.0', async () => {
+  const { store, client } = await memberWith('a push');
   await collection(client, projects).delete('a');
   const version = (options: object) => [defineCollection('projects', { name: unique('') }, options)];
   const changesOf = async (options: object) => (await checkSchema(client, version(options))).changes;
@@ -386,6 +479,10 @@ test('a check of the schema warns only of a shorter retention', async () => {
   expect(await changesOf({})).toEqual([]);
   await pushSchema(client, version({}));
   expect(await changesOf({ trash })).toEqual([]);
+  await store.map('projects/b').set('~trashed', Date.now());
+  expect(await changesOf({ trash })).toMatchObject(warning('hidden again'));
+  await pushSchema(client, version({ trash }));
+  expect(await changesOf({})).toMatchObject(warning('show again'));
 });
 
 test('an undelete brings back a purged row', async () => {

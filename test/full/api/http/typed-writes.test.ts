@@ -255,7 +255,10 @@ test("a cascade stays within the caller's prefixes", async () => {
     clientOf(store, issueToken(key, { user: 'ann', ...rights }))
       .key('tasks/a')
       .delete({ cascade: true });
-  await remove({ read: ['comments/'], write: ['tasks/'] });
+  await expect(remove({ read: ['comments/'], write: ['tasks/'] })).rejects.toMatchObject({
+    code: 'NotPermitted',
+  });
+  await remove({ write: ['tasks/'] });
   expect([store.has('tasks/a'), store.has('comments/c')]).toEqual([false, true]);
 });
 

@@ -157,6 +157,7 @@ test('a deleted row is absent for every command, and returns with its restore', 
   const redis = respOf(store);
   const read = () => redis.all('EXISTS notes/10007', 'TYPE notes/10007', 'HGET notes/10007 text', 'KEYS *', 'DBSIZE');
   await read();
+  expect(await redis.all('DEL notes/10007', 'UNLINK notes/10007')).toEqual([like(/^-NOPERM/), like(/^-NOPERM/)]);
   for (const id of names('', 20)) await rows.delete(id);
   expect(await read()).toEqual([0, '+none', null, [], 0]);
   await rows.restore('10007');

@@ -41,6 +41,8 @@ export interface DeleteScope {
   /** The first one that has a collection gives its retention. */
   readonly catalogs: readonly Catalog[];
   readonly mayWrite: (key: string) => boolean;
+  /** Gets the keys that each search of a collection finds, also those that may not be written. It may throw. */
+  readonly onSearch?: (collection: string, keys: readonly string[]) => void;
   /** Reads a large collection in this step, instead of throwing `indexNotReady`. */
   readonly isBlocking?: boolean;
 }
@@ -63,7 +65,7 @@ export function deleteSourceOf(host: ReadingHost): DeleteSource {
 
 /** Returns none if there is no such row. Throws `indexNotReady`. */
 export function editsOfRowDelete(scope: DeleteScope, key: string, kind: DeleteState = 'open'): Edit[] {
-  const { host, catalogs, mayWrite, isBlocking } = scope;
+  const { host, catalogs, mayWrite, onSearch, isBlocking } = scope;
   if (!existsAt(host, key)) return [];
   const slash = key.lastIndexOf('/');
   const name = key.slice(0, slash);
@@ -83,9 +85,12 @@ export function editsOfRowDelete(scope: DeleteScope, key: string, kind: DeleteSt
   const drafted = new Map<Referrer, Set<string>>();
   const childrenOf = (referrer: Referrer, parentId: string): string[] => {
     if (!drafted.has(referrer)) drafted.set(referrer, idsAmong(draftedIn(host), referrer));
-    return [...storedChildren(host, referrer, parentId, drafted.get(referrer), isBlocking)].filter(
-      (id) => mayWrite(`${referrer.child.name}/${id}`) && !(isCascading(referrer) && isHidden(referrer.child, id)),
+    const keyOf = (id: string): string => `${referrer.child.name}/${id}`;
+    const ids = [...storedChildren(host, referrer, parentId, drafted.get(referrer), isBlocking)].filter(
+      (id) => !(isCascading(referrer) && isHidden(referrer.child, id)),
     );
+    onSearch?.(referrer.child.name, ids.map(keyOf));
+    return ids.filter((id) => mayWrite(keyOf(id)));
   };
   for (const _ of stepsOf(cascade, childrenOf));
   const [first] = catalogs.flatMap((catalog) => catalog.collection(name) ?? []);
@@ -167,9 +172,13 @@ const UNAWAITED = { operationId: undefined, w: undefined, signal: undefined };
 
 /**
  * Writes the edits of a delete or restore. The first slice is the caller's write, and decides. The others follow the caller's
- * batch, in the same turn of the event loop. A slice that is refused leaves its rows as orphans.
+ * batch, in the same turn of the event loop. A slice that is refused leaves its rows as orphans, and is reported to `onRefusal`.
  */
-export function writeSlices<Written extends Writes>(host: SlicingHost<Written>, edits: readonly Edit[]): Written {
+export function writeSlices<Written extends Writes>(
+  host: SlicingHost<Written>,
+  edits: readonly Edit[],
+  onRefusal?: (error: HearsayError) => void,
+): Written {
   const [first = [], ...rest] = slicesOf(edits);
   if (rest.length === 0) return host.write(first);
   const deletes = (): string => String(coverIn(host, keyPrefixOf(first[0]!.path))?.deletions.map(({ id }) => id) ?? '');
@@ -181,6 +190,7 @@ export function writeSlices<Written extends Writes>(host: SlicingHost<Written>, 
       if (after !== before && deletes() === after) void host.write(slice, UNAWAITED).then(undefined, () => {});
     } catch (error) {
       if (!(error instanceof HearsayError)) throw error;
+      onRefusal?.(error);
     }
   };
   queueMicrotask(() => rest.forEach(writeIfApplied));

@@ -17,7 +17,7 @@ import { type RecordSource, registerAt } from '../../../../core/schema/row-recor
 import type { ProposedRow, RowRelations } from './relations.ts';
 
 /** For one response. */
-const WARNINGS_MAX = 20;
+export const WARNINGS_MAX = 20;
 
 const IN_TRASH: RowIssue = {
   field: TRASHED,

@@ -25,7 +25,7 @@ import { canonicalText } from '../list-matching.ts';
 /** For all lookups of the process together. An entry takes about 100 bytes. */
 export const ENTRIES_MAX = 1_000_000;
 /** Writers choose the prefixes of collections, and each change of a record visits the lookups of its space. */
-const LOOKUPS_MAX = 128;
+export const LOOKUPS_MAX = 128;
 /** The records that a build reads between yields, and the changed rows that may wait to be read. */
 const SLICE_RECORDS = 5_000;
 const CHANGED_MAX = 50_000;

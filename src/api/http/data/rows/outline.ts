@@ -2,7 +2,9 @@
 import { Catalog } from '../../../../core/schema/catalog.ts';
 import type { CollectionDescription } from '../../../../core/schema/description.ts';
 import type { Outline } from '../../../types/outline.ts';
+import { invalidRequest } from '../../request.ts';
 import { integer, list, object, oneOf, type Schema, TEXT } from '../../schema.ts';
+import { LOOKUPS_MAX } from './lookups.ts';
 
 const NAME: Schema = { ...TEXT, maxLength: 1_000 };
 const NAMES = list(NAME, { maxItems: 100 });
@@ -24,8 +26,13 @@ export const OUTLINE: Schema = {
     "For the delete of a row: its collection and those that the cascade reaches. It adds to the member's schema.",
 };
 
-export const catalogOfOutline = (outline: Outline): Catalog =>
-  new Catalog(outline.map((each) => ({ description: descriptionOf(each) })));
+/** Throws `InvalidRequest`. */
+export function catalogOfOutline(outline: Outline): Catalog {
+  // Each reference needs a lookup. With more, the node would build them all again for each deleted row.
+  if (outline.flatMap(({ references = [] }) => references).length > LOOKUPS_MAX)
+    throw invalidRequest(`'outline' may have at most ${LOOKUPS_MAX} references.`);
+  return new Catalog(outline.map((each) => ({ description: descriptionOf(each) })));
+}
 
 const descriptionOf = (collection: Outline[number]): CollectionDescription => ({
   name: collection.name,
