@@ -105,11 +105,21 @@ export class Cover {
     return { ...edit, decide };
   }
 
-  /** Returns the deletions that hide the key's row, which are those that cover its newest `id`. It is empty if the row is shown or erased. */
+  /** Returns the deletions that a restore of the key's row removes. It is empty if the row is shown or erased. */
   hiding(read: ReadStored): readonly Deletion[] {
-    const ids = ofKind(read(this.key + ROW_ID), 'live').sort(byPrecedence);
-    if (ids.length === 0 || !ids.every((id) => this.covers(id))) return [];
-    return this.deletions.filter(({ seen }) => seen.has(ids[0]!.actor, ids[0]!.n));
+    return ofKind(read(this.key + ROW_ID), 'live').every((id) => this.covers(id)) ? this.ofLastRow(read) : [];
+  }
+
+  /**
+   * Returns the deletions that cover the `id` which was deleted last. That need not be the newest, because an undo may have brought
+   * an older row back. A delete also covers what was covered before, so the first deletion of each `id` counts.
+   */
+  ofLastRow(read: ReadStored): Deletion[] {
+    const [last = []] = this.coveredIn(this.key + ROW_ID, read(this.key + ROW_ID))
+      .sort(byPrecedence)
+      .map(({ actor, n }) => this.deletions.filter(({ seen }) => seen.has(actor, n)))
+      .sort((a, b) => b[0]!.atMs - a[0]!.atMs || a.length - b.length);
+    return last;
   }
 
   /** Returns the cover that a restore would leave. A document or file has no `id`, and loses its latest deletion. */

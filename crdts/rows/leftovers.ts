@@ -15,7 +15,6 @@ import { unhide } from '../records/hidden.ts';
 import { ofKind } from '../records/record.ts';
 import type { Edit } from '../records/records.ts';
 import { type Chain, chainOf } from '../types/chains.ts';
-import { byPrecedence } from '../types/register.ts';
 import { EDITED_SUFFIX, ID_SUFFIX, PURGED_SUFFIX } from './row-layout.ts';
 
 /** A leftover value that its writer has yet to find. `id` has its timestamp and its dot. */
@@ -41,12 +40,10 @@ export const hasLeftovers = (host: Reader, map: Path): boolean =>
 export const mayHaveLeftovers = (host: Reader, map: Path): boolean =>
   hasLeftovers(host, map) || (!has(host, map + ID_SUFFIX) && deletionsKeeping(host, map).length > 0);
 
-/** Returns the deletions that cover the row's newest covered `id`. There are none once the row is erased. */
+/** Returns the deletions of the last deleted row with this id. There are none once the row is erased. */
 export function deletionsKeeping(host: Reader, map: Path): Deletion[] {
   const read: ReadStored = (path) => storedOf(unhide(host.entries(path)));
-  const cover = coverOf(read, keyPrefixOf(map));
-  const [id] = cover?.coveredIn(map + ID_SUFFIX, read(map + ID_SUFFIX)).sort(byPrecedence) ?? [];
-  return id === undefined ? [] : cover!.deletions.filter(({ seen }) => seen.has(id.actor, id.n));
+  return coverOf(read, keyPrefixOf(map))?.ofLastRow(read) ?? [];
 }
 
 /**
