@@ -41,6 +41,8 @@ export class MarkIndex {
   /** By the start of a key, up to its first slash: whether any such key may have marks. */
   readonly #segments = new Map<Path, boolean>();
   #isComplete: boolean | undefined;
+  /** Keys with many different first segments miss that cache, so a store without marks does not use it. */
+  #mayHaveAny: boolean | undefined;
 
   constructor(store: OrderedStore, read: ReadStored) {
     this.#store = store;
@@ -53,7 +55,8 @@ export class MarkIndex {
 
   /** False only if the key of this path has no marks. It mostly reads nothing, so other keys pay nothing for deleted rows. */
   mayHave(path: Path): boolean {
-    if (!mayBeMarked(path)) return false;
+    this.#mayHaveAny ??= !this.isComplete || this.#page(MARKED, MARKED, 1).length > 0;
+    if (!this.#mayHaveAny || !mayBeMarked(path)) return false;
     const segment = path.slice(0, path.indexOf('/') + 1);
     let mayHave = this.#segments.get(segment);
     if (mayHave === undefined) {
@@ -105,6 +108,7 @@ export class MarkIndex {
     if (ofKind(after, 'live').length === 0) return this.#store.delete(MARKED + key);
     if (this.#store.get(MARKED + key) === undefined) this.#store.put(MARKED + key, NO_BYTES);
     this.#segments.set(key.slice(0, key.indexOf('/') + 1), true);
+    this.#mayHaveAny = true;
   }
 
   /** Indexes the marks among all records. Returns whether there are any. */
@@ -113,6 +117,7 @@ export class MarkIndex {
     for (const [path, record] of records) if (record !== null && isMarkPath(path)) marks.push([path, record.entries]);
     this.#store.put(COMPLETE, NO_BYTES);
     this.#isComplete = true;
+    this.#mayHaveAny = undefined;
     this.#segments.clear();
     for (const [path, entries] of marks) this.changed(path, [], entries);
     return marks.length > 0;

@@ -139,6 +139,13 @@ export class Replica implements ReplicaCore {
     if (options.role === 'leaf') this.#regrant(options.grant, options.interests);
   }
 
+  /** Completes the index of marks (crdts/deletes/mark-index.ts), which reads all records once. The first batch does so too. */
+  indexMarks(): void {
+    const { marks } = this.engine;
+    // The indexes of 0.6.0 have entries for deleted rows.
+    if (!marks.isComplete && marks.complete(this.engine.storedRows('', PATHS_END))) this.indexSets.drop();
+  }
+
   /** Only for invariants.ts. That file is not imported here, so that a node and a web page do not load it. */
   get components(): Components {
     return this.#parts;
@@ -245,9 +252,7 @@ export class Replica implements ReplicaCore {
 
   closeBatch(now: Now): number {
     const { batches, contents, roleHooks } = this.#parts.enter(now);
-    const { marks } = this.engine;
-    // The indexes of 0.6.0 have entries for deleted rows.
-    if (!marks.isComplete && marks.complete(this.engine.storedRows('', PATHS_END))) this.indexSets.drop();
+    this.indexMarks();
     roleHooks.purger?.visitChanged();
     roleHooks.makeBase(now);
     this.#progress.advance(now);

@@ -69,8 +69,9 @@ export const existsIn = (records: RecordSource, map: Path): boolean =>
  */
 export const isRowAt = (records: RecordSource, key: string): boolean =>
   existsAt(records, key) ||
-  (hasRecordAt(records, key, EDITED_SUFFIX) &&
-    hasLiveEntry(storedOf(records.entries(keyPrefix(key) + MARK_SUFFIX)), 0));
+  (possibleMapAt(key) !== undefined &&
+    hasLiveEntry(storedOf(records.entries(keyPrefix(key) + MARK_SUFFIX)), 0) &&
+    hasRecordAt(records, key, EDITED_SUFFIX));
 
 /** The mark hides the row only if its collection has a trash. */
 export const isMarkedAt = (records: RecordSource, key: string): boolean =>

@@ -104,6 +104,8 @@ export class LocalSpace implements SpaceBackend {
     this.#platform = platform;
     this.#owner = owner;
     const replica = (this.replica = new Replica(replicaOptionsOf(parts)));
+    // The first read may be of the trash.
+    if (!replica.engine.marks.isComplete && replica.engine.hasRecords('', PATHS_END)) replica.indexMarks();
     const node = (this.node = this.#createNode());
     this.context = new SpaceContext(this.#createBookkeeping());
     this.context.observed = replica;
