@@ -59,6 +59,8 @@ export interface Edit {
   readonly replaces?: ReadonlySet<string>;
   /** For the mark of a delete that hides only one record of its key: that record (src/core/replica/data/mark-writes.ts). */
   readonly hides?: Path;
+  /** On the first edit of a batch that continues a large delete or restore. `Overloaded` would leave that half done, so it does not apply. */
+  readonly isSequel?: true;
   /** On a leaf: earlier events of this device. If one is refused or withheld, the edit's whole batch is refused. */
   readonly dependsOn?: readonly Dot[];
   /** These tell another tab that the edit is an `addValue` or a `writeTombstone` (types/register.ts). */

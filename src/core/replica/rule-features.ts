@@ -6,7 +6,7 @@ import type { RoleParts } from './role.ts';
 import type { Features } from './rules/validation/features.ts';
 import type { HappenedTakes } from './stock/happened-takes.ts';
 import { checkLedgers, writesIn } from './stock/stock-validation.ts';
-import { BatchMarks, checkMarks, mayConcernMarks, withTrash } from './trash/batch-marks.ts';
+import { BatchMarks, checkErasures, checkMarks, mayConcernMarks, withTrash } from './trash/batch-marks.ts';
 import { withCopiesCovered } from './trash/covered-copies.ts';
 import type { Purger } from './trash/purger.ts';
 import type { DeletedBytes } from './trash/trash-quota.ts';
@@ -41,6 +41,10 @@ export function ruleFeaturesOf(
         ? new BatchMarks(records(), withCopiesCovered(engine, earlier), withCopiesCovered(engine, changes))
         : undefined,
     withTrash,
+    checkErasures: (changes, nowMs) =>
+      checkErasures({ entries: (path) => shownAt(nowMs).entries(path), nowMs: () => nowMs }, changes, (key) =>
+        purger.lacksRowRules(key),
+      ),
     // The next batch must not be validated on a value or a child that only awaits the repair of its marks.
     carriedOut: () => purger.visitChanged(),
     deletedBytes: (prefixes) => deleted.under(prefixes),

@@ -50,6 +50,10 @@ import { type RowReference, suffixOfReference } from './row-state.ts';
 /** How long a delete can be undone, unless the collection has the option `trash`. */
 export const RETENTION_MS = 30 * 86_400_000;
 
+/** Why write rules refuse the removal of a row's `id`, which is the delete of 0.6.0. */
+export const ERASES =
+  'Erasing a row could lose the work of others. Delete it through its collection, with an updated app.';
+
 /** The records of a space, as its handles read them. */
 export interface DeleteSource extends ReadableRecords, Pick<Host<unknown>, 'nowMs'> {
   /** Returns all dots of a large counter, of which `entries` has only a summary. */
@@ -238,7 +242,8 @@ export function slicesOf(edits: readonly Edit[]): Edit[][] {
       slices.push([]);
       bytes = 0;
     }
-    slices.at(-1)!.push(edit);
+    const slice = slices.at(-1)!;
+    slice.push(slice === last ? edit : { ...edit, isSequel: true });
     bytes += edit.path.length + (edit.decide([], PROBE)?.body.length ?? 0);
   }
   return slices;

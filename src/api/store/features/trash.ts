@@ -58,10 +58,10 @@ class Trash implements TrashFeature {
       const collection = this.catalog.collectionAt(key);
       return collection && (collection.trash?.retentionMs ?? RETENTION_MS);
     };
+    space.replica.purger!.lacksRowRules = (key) => this.catalog.collectionAt(key)?.hasRowRules === false;
     this.#scheduleConversion(0);
   }
 
-  /** Throws `RecordDamaged`. */
   get catalog(): Catalog {
     const known = this.#parts.known();
     if (this.#cached?.known !== known) {

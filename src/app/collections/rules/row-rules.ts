@@ -48,6 +48,7 @@ import { checkPurge, isTrashRemains, onlyMarks, trashActionsOf, RESTORED } from 
 import { PURGED_REASON, snapshotOf } from '../relations/relations.ts';
 import { describe, type Issue } from '../schema/validation.ts';
 import { NO_ROW_REASON } from '../../../core/cluster/notices.ts';
+import { ERASES } from '../../../core/schema/deleting.ts';
 import { actionsOf, withoutFollowers } from './delete-rules.ts';
 import { existsAt } from '../../../core/schema/row-records.ts';
 import { isTrashed } from '../../../core/schema/row-state.ts';
@@ -122,7 +123,6 @@ export interface RowRulesOptions {
 }
 
 const PARTICIPLES = { insert: 'inserted', update: 'changed', delete: 'deleted', restore: 'restored' } as const;
-const ERASES = 'Erasing a row could lose the work of others. Delete it through its collection, with an updated app.';
 
 const NO_CLAIMS: AppClaims = Object.freeze({});
 
@@ -275,7 +275,10 @@ class RowChecker {
       this.#ask('update', row, { before: state.row, after: state.row, changed: row.namesOf(others) });
     if (asUpdate !== true) return asUpdate;
     const isShown = existsAt(this.#batch.reader.after.recordHost, row.key);
-    return !isShown || after === undefined || checkUnique(row, after.row, this.#batch);
+    if (!isShown || after === undefined) return true;
+    // A mark that hides some fields and no `id` is an update.
+    const isUpdate = actions.includes('trash') && row.idChange === undefined && row.changed.length > 0;
+    return isUpdate ? this.#checkOutcome(row, after) : checkUnique(row, after.row, this.#batch);
   }
 
   /** Otherwise a user could bring back the post that a moderator has deleted, even if they may not post any more. */
@@ -291,8 +294,14 @@ class RowChecker {
     return this.#rules.restore !== undefined && nameAt(path, 0) !== row.key && this.#batch.isRestored?.(path) === true;
   }
 
+  /**
+   * A rule for a collection without the option `trash` may ignore `action`, and test what the delete leaves, such as no children. So
+   * for a restore, its `reader.after` still has the row deleted.
+   */
   #askDelete(row: ProposedRow, before: RowState, action: RowDelete<Fields>['action']): unknown {
-    return this.#ask('delete', row, { before: before.row, action });
+    const { reader } = this.#batch;
+    const isAsDelete = action === 'restore' && this.#definition.trash === undefined;
+    return this.#ask('delete', row, { before: before.row, action, reader: isAsDelete ? reader.withoutBatch : reader });
   }
 
   #checkOutcome(row: ProposedRow, after: RowState): unknown {

@@ -12,7 +12,7 @@
  * A batch may both write a row and delete or restore it. Its values would then pass unseen, or as part of the restore. So such a
  * batch is validated in *phases*, each as if it were a batch of its own.
  */
-import { type Cover, ROW_ID, storedOf } from '../../../../crdts/deletes/cover.ts';
+import { Cover, ROW_ID, storedOf } from '../../../../crdts/deletes/cover.ts';
 import { CoveredRecords } from '../../../../crdts/deletes/covered-records.ts';
 import { decodeMark, type Deletion, isRestorable, isSameDeletion } from '../../../../crdts/deletes/mark.ts';
 import { isMarkPath, MARK_SUFFIX } from '../../../../crdts/deletes/mark-path.ts';
@@ -21,6 +21,9 @@ import type { Engine } from '../../../../crdts/engine/engine.ts';
 import { addToGroup } from '../../../../crdts/ordered/groups.ts';
 import { type Entry, except, hasLiveEntry, ofKind, TOMBSTONE } from '../../../../crdts/records/record.ts';
 import { EDITED_SUFFIX, TRASHED_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
+import { hasOutlivedDelete } from '../../../../crdts/rows/seed-marker.ts';
+import { ERASES } from '../../schema/deleting.ts';
+import { existsAt, isMarkedAt, type RecordSource as RowSource } from '../../schema/row-records.ts';
 import type { DeletesView } from '../rules/validation/features.ts';
 import { overlaid, type RecordSource } from '../rules/validation/reader.ts';
 import type { Change, Marking, Refusal } from '../rules/validation/rule.ts';
@@ -74,12 +77,20 @@ export class BatchMarks implements DeletesView {
     for (const [key, changes] of this.#byKey) {
       if (!changes.some(({ path }) => isMarkPath(path))) continue;
       const [before, after] = [this.before.coverAt(key), this.after.coverAt(key)];
-      const isDelete = newIn(after, before).length > 0;
+      const added = newIn(after, before);
+      const isDelete = added.length > 0;
+      // A purge brings a new mark if it has met a restore, or if its delete comes with it.
+      const purged = new Cover(
+        key,
+        added.filter(({ kind }) => kind !== 'open'),
+      );
       const isPurge = !isDelete && after?.deletions.some(({ kind }) => kind !== 'open') === true;
       for (const change of changes.filter(({ path }) => !isMarkPath(path))) {
-        const added = ofKind(change.added, 'live');
-        if (isDelete) (added.length === 0 || added.some((entry) => after!.covers(entry)) ? first : last).add(change);
-        else if (added.length === 0 ? !isPurge : !isOfRestore(key, change.path)) last.add(change);
+        const values = ofKind(change.added, 'live');
+        const removed = ofKind(except(change.before, change.after), 'live');
+        if (values.length === 0 && removed.length > 0 && removed.every((entry) => purged.covers(entry))) continue;
+        if (isDelete) (values.length === 0 || values.some((entry) => after!.covers(entry)) ? first : last).add(change);
+        else if (values.length === 0 ? !isPurge : !isOfRestore(key, change.path)) last.add(change);
       }
     }
     // What precedes a delete may need the rest of the batch, as a child needs its parent.
@@ -243,4 +254,26 @@ export function checkMarks(engine: Engine, changes: readonly Change[]): Refusal 
   return path === undefined
     ? null
     : { path, key: nameAt(path, 0), reason: 'The delete refers to changes that this member lacks. Delete it again.' };
+}
+
+/**
+ * Refuses a leaf's removal of a row's `id` without a mark, which is the delete of 0.6.0. Its undo writes the row again, and if a rule
+ * refused that, the row would be lost. Row rules have this check themselves, so `isChecked` leaves their rows out.
+ */
+export function checkErasures(
+  shown: RowSource,
+  changes: readonly Change[],
+  isChecked: (key: string) => boolean,
+): Refusal | null {
+  let written: ReadonlySet<Path> | undefined;
+  for (const { path, before, after } of changes) {
+    if (!path.endsWith(ROW_ID) || hasLiveEntry(after, 0) || !hasLiveEntry(before, 0)) continue;
+    const [key, prefix] = [nameAt(path, 0), keyPrefixOf(path)];
+    if (path !== prefix + ROW_ID || !isChecked(key)) continue;
+    written ??= new Set(changes.flatMap((each) => (hasLiveEntry(each.added, 0) ? each.path : [])));
+    const isPurge = written.has(prefix + MARK_SUFFIX) || isMarkedAt(shown, key);
+    if (isPurge || hasOutlivedDelete(shown, prefix + TYPE_BYTES.map)) continue;
+    if (existsAt(shown, key)) return { path, key, reason: ERASES };
+  }
+  return null;
 }

@@ -79,6 +79,8 @@ type Work = Generator<void, void>;
 export class Purger {
   /** Returns the retention of a collection that the member knows. */
   retentionOf: (rowKey: string) => number | undefined = () => undefined;
+  /** Whether the member knows the collection of a row, and has no row rules for it. */
+  lacksRowRules: (rowKey: string) => boolean = () => false;
   /** The wall clock time since which a purge has been waiting for a holder. */
   waitingSinceMs: number | undefined;
   readonly #parts: PurgerParts;

@@ -24,18 +24,22 @@ function appOf({ defineCollection, defineSchema, defineRules, ref }: Release, ha
   const own = {
     insert: ({ user, after }: { user: unknown; after: { author: string } }) => after.author === user,
     delete: yes,
+    restore: yes,
   };
   const update = ({ after }: { after: { title: string } }) => after.title !== 'spam' || 'No spam.';
-  return {
-    projects,
-    tasks,
-    rules: defineRules(defineSchema({ projects, tasks }), { projects: own, tasks: { ...own, update } }),
-  };
+  const plain: hearsay.Rule = ({ fields, newValue = 'ann' }) => fields[0] !== 'author' || newValue === 'ann';
+  const rows = defineRules(defineSchema({ projects, tasks }), { projects: own, tasks: { ...own, update } });
+  return { projects, tasks, validate: { rows, plain, none: undefined } };
 }
 
-async function start(release: Release, options: hearsay.OpenOptions, { hasRules = false, hasTrash = false } = {}) {
+interface Setting {
+  readonly rules?: 'rows' | 'plain' | 'none';
+  readonly hasTrash?: boolean;
+}
+
+async function start(release: Release, options: hearsay.OpenOptions, { rules = 'none', hasTrash }: Setting = {}) {
   const app = appOf(release, hasTrash);
-  const store = await release.open({ discovery: 'none', ...options, ...(hasRules && { validate: app.rules }) });
+  const store = await release.open({ discovery: 'none', ...options, validate: app.validate[rules] });
   later(() => store.close());
   const [projects, tasks] = [release.collection(store, app.projects), release.collection(store, app.tasks)];
   const ids = () => [...projects.query().ids.get(), ...tasks.query().ids.get()];
@@ -71,14 +75,13 @@ describe.skipIf(!hasRelease(PREVIOUS))(`beside ${PREVIOUS}`, () => {
     released = await buildRelease(PREVIOUS).load('hearsay', 'hearsay/collections', 'hearsay/live', 'hearsay/accounts');
   }, 180_000);
 
-  test.each([
-    { hasRules: true, isUpdated: true },
-    { hasRules: true, isUpdated: false },
-    { hasRules: false, isUpdated: true },
-  ])(
+  test.each(
+    (['rows', 'plain', 'none'] as const).flatMap((rules) => [true, false].map((isUpdated) => ({ rules, isUpdated }))),
+  )(
     'an unsent erasing delete takes effect or is listed, and an undone one costs no row (%o)',
-    async ({ hasRules, isUpdated }) => {
-      const member = await start(CURRENT, memberAt(0), { hasRules });
+    async ({ rules, isUpdated }) => {
+      const hasRules = rules !== 'none';
+      const member = await start(CURRENT, memberAt(0), { rules });
       await fill(member);
       const [dir, url] = [temporaryDir(), member.store.address as string];
       let device = await start(released, deviceAt(url, dir));
@@ -101,7 +104,7 @@ describe.skipIf(!hasRelease(PREVIOUS))(`beside ${PREVIOUS}`, () => {
   );
 
   test('a device keeps syncing, and shows deleted rows until it is updated', async () => {
-    const member = await start(CURRENT, memberAt(0), { hasRules: true });
+    const member = await start(CURRENT, memberAt(0), { rules: 'rows' });
     await fill(member);
     const options = deviceAt(member.store.address as string);
     let device = await start(released, options);
@@ -124,7 +127,7 @@ describe.skipIf(!hasRelease(PREVIOUS))(`beside ${PREVIOUS}`, () => {
   });
 
   test("a device's trash still deletes, restores and purges", async () => {
-    const member = await start(CURRENT, memberAt(0), { hasRules: true, hasTrash: true });
+    const member = await start(CURRENT, memberAt(0), { rules: 'rows', hasTrash: true });
     await fill(member);
     const device = await start(released, deviceAt(member.store.address as string), { hasTrash: true });
     await until(() => device.ids().length === ALL.length);
@@ -142,7 +145,7 @@ describe.skipIf(!hasRelease(PREVIOUS))(`beside ${PREVIOUS}`, () => {
 
   test('a delete waits for the upgrade of a member with rules, and is not refused', async () => {
     const options = memberAt(await freePort());
-    let member = await start(released, options, { hasRules: true });
+    let member = await start(released, options, { rules: 'rows' });
     await fill(member);
     const device = await start(CURRENT, deviceAt(member.store.address as string));
     await until(() => device.ids().length === ALL.length);
@@ -152,20 +155,20 @@ describe.skipIf(!hasRelease(PREVIOUS))(`beside ${PREVIOUS}`, () => {
     await until(() => device.tasks.get('q1')?.title === 'Tea');
     expect([device.ids(), device.refused(), device.store.status().device?.isSaved]).toEqual([['q', 'q1'], [], false]);
     await member.store.close();
-    member = await start(CURRENT, options, { hasRules: true });
+    member = await start(CURRENT, options, { rules: 'rows' });
     await eventually(() => expect(member.ids()).toEqual(['q', 'q1']));
     expect(device.refused()).toEqual([]);
   });
 
   test('a member stores the marks of an upgraded one, and applies them after its own upgrade', async () => {
-    const first = await start(CURRENT, memberAt(0), { hasRules: true });
+    const first = await start(CURRENT, memberAt(0), { rules: 'rows' });
     const options = { ...memberAt(0), join: [first.store.address as string] };
-    let second = await start(released, options, { hasRules: true });
+    let second = await start(released, options, { rules: 'rows' });
     await fill(first);
     await until(() => first.store.status().members.length === 2);
     await (await first.projects.delete('p')).replicated({ copies: 'all' });
     await second.store.close();
-    second = await start(CURRENT, options, { hasRules: true });
+    second = await start(CURRENT, options, { rules: 'rows' });
     await eventually(() =>
       expect([second.ids(), second.tasks.count().get(), second.projects.trashed.get().length]).toEqual([
         ['q', 'q1'],

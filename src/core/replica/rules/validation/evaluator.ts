@@ -5,7 +5,7 @@
  *
  * 1. The batch does not undo a refused addition to a counter.
  * 2. It does not get around the app's rules, as a key's deadline would (features.ts).
- * 3. The app's rules allow it (rule-runner.ts).
+ * 3. The app's rules allow it (rule-runner.ts), and it erases no row whose undo they could refuse.
  * 4. It fits into the token's quota (quota.ts).
  * 5. It does not build on a refused edit of a document (document-barriers.ts).
  */
@@ -92,6 +92,7 @@ export class Evaluator {
         this.#checkUndos(changes) ??
         (this.#runner.hasRules ? this.#parts.features.checkBypasses(changes, token) : null) ??
         this.#runner.check(changes, { token, leaf, earlier, whole, nowMs }) ??
+        (this.#runner.hasRules && leaf !== undefined ? this.#parts.features.checkErasures(changes, nowMs) : null) ??
         this.#checkQuota(changes, earlier, token, nowMs) ??
         this.#parts.barriers.check(changes);
       if (refusal === null) return null;

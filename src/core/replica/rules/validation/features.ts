@@ -29,6 +29,8 @@ export interface Features {
   checkLeafBatch(leaf: string, changes: readonly Change[]): Refusal | null;
   /** Refuses the changes that would get around the app's rules. Only a member with rules asks. */
   checkBypasses(changes: readonly Change[], token: Grant | null): Refusal | null;
+  /** Refuses a leaf's delete whose undo the app's rules could refuse. Only a member with rules asks. Throws `RecordDamaged`. */
+  checkErasures(changes: readonly Change[], nowMs: number): Refusal | null;
   /** Returns the stored bytes of deleted rows under these prefixes, which no quota counts. Throws `RecordDamaged`. */
   deletedBytes(prefixes: readonly Path[]): number;
 

@@ -89,6 +89,17 @@ export class SpaceReader extends Handles<never> {
     return (this.#withTrash ??= this.#createWithTrash?.() ?? this);
   }
 
+  /** Internal: the same state, whose `after` lacks the batch too. */
+  get withoutBatch(): SpaceReader {
+    return new SpaceReader(
+      this.#source,
+      this.spaceHost.nowMs(),
+      this.judging,
+      undefined,
+      () => this.withTrash.withoutBatch,
+    );
+  }
+
   /** Internal: for `hearsay/collections`. */
   get recordHost(): Host<never> {
     return this.spaceHost;
