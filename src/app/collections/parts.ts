@@ -32,6 +32,8 @@ export interface Parts {
   readonly values: WeakCache<object>;
   /** What has to live as long as the collection. */
   readonly held: object[];
+  /** Returns those of another collection in the same store. */
+  readonly of: (definition: Definition) => Parts;
 }
 
 const all = new WeakMap<Hub, WeakMap<Definition, Parts>>();
@@ -54,6 +56,7 @@ export function partsOf(hub: Hub, definition: Definition): Parts {
     titles: new KeptTitles(table),
     values: new WeakCache(),
     held: [],
+    of: (each) => partsOf(hub, each),
   };
   all.get(hub)!.set(definition, parts);
   for (const reference of definition.references) {

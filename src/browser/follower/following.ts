@@ -239,7 +239,7 @@ export class Following implements TabWriter, Successor {
     signal?.throwIfAborted();
     // This throws if `w` is invalid, or asks for more members than there are.
     if (w !== undefined) requiredCount(w, this.memberCount, 'w');
-    if (this.#pendingBytes > PENDING_BYTES_MAX) {
+    if (this.#pendingBytes > PENDING_BYTES_MAX && !edits[0]?.isSequel) {
       const text = `${this.#pendingBytes} bytes of writes are not durable yet. Await some before writing more.`;
       throw new HearsayError('Overloaded', text, { pendingBytes: this.#pendingBytes, limit: PENDING_BYTES_MAX });
     }

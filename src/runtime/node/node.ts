@@ -181,7 +181,7 @@ export class Node extends ReplicaView {
    * nothing. Pass `write` to settle an existing `Write`. `user` is the HTTP client whose share the write uses.
    */
   write(edits: readonly Edit[], write = new Write(this.quorum.replicate), follower?: BatchSpan, user?: string): Write {
-    this.#admitWrite(user);
+    this.#admitWrite(user, edits[0]?.isSequel && { isSequel: true });
     const begin = now();
     const bytesBefore = user === undefined ? 0 : this.#storage.pendingBytes;
     const dots = this.#apply(edits, begin, follower?.span.context, user);
@@ -252,9 +252,9 @@ export class Node extends ReplicaView {
     for (const guard of this.#guards) guard();
   }
 
-  #admitWrite(user: string | undefined, options?: { readonly needsRoom: false }): void {
+  #admitWrite(user: string | undefined, options?: { readonly needsRoom?: false; readonly isSequel?: true }): void {
     try {
-      this.#admit(user);
+      this.#admit(user, options?.isSequel);
       if (options?.needsRoom !== false && !this.#isOverloadLimitLifted) this.disk.checkRoom();
       this.checkGuards();
     } catch (error) {
@@ -272,12 +272,12 @@ export class Node extends ReplicaView {
     if (this.#state !== 'open') throw storeClosed();
   }
 
-  #admit(user?: string): void {
+  #admit(user?: string, isSequel = false): void {
     this.#checkOpen();
     if (this.#leaving.size > 0)
       throw new HearsayError('Leaving', 'This node is leaving its cluster. Write to another node.');
     const { pendingBytes } = this.#storage;
-    if (this.#pendingWrites.admits(pendingBytes, user) || this.#isOverloadLimitLifted) return;
+    if (this.#pendingWrites.admits(pendingBytes, user) || this.#isOverloadLimitLifted || isSequel) return;
     throw new HearsayError(
       'Overloaded',
       `${pendingBytes} bytes of writes are not durable yet. Await some before writing more.`,

@@ -12,7 +12,10 @@ import { isMarkPath } from '../../../../crdts/deletes/mark-path.ts';
 import { keyPrefix, keyPrefixOf, nameAt, type Path, keysPrefix } from '../../../../crdts/encoding/path.ts';
 import { addToGroup } from '../../../../crdts/ordered/groups.ts';
 import { unhide } from '../../../../crdts/records/hidden.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
+import { hasLiveEntry } from '../../../../crdts/records/record.ts';
 import type { Edit } from '../../../../crdts/records/records.ts';
+import { EDITED_SUFFIX, ID_SUFFIX, PURGED_SUFFIX, TRASHED_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
 import type { SpaceAccess } from '../../../api/access/contract.ts';
 import {
   coverIn,
@@ -38,7 +41,7 @@ import type { Write } from '../../../runtime/node/write.ts';
 import { deleterAt } from '../../live/row-keys.ts';
 import type { Source } from '../../live/source.ts';
 import { unrecorded } from '../../live/unrecorded.ts';
-import { type Parts, partsOf } from '../parts.ts';
+import type { Parts } from '../parts.ts';
 import { parentsOf } from '../relations/parents.ts';
 import { cascadeFrom } from '../relations/relations.ts';
 import { rightsOf } from '../../live/rights.ts';
@@ -81,7 +84,7 @@ export function editsOfRowDelete(parts: Parts, id: string, source = deleteSource
     );
   const cascade = cascadeFrom(definition, id, 'groups');
   for (const { referrer, parentIds, add } of cascade.searches) {
-    const lookup = partsOf(hub, referrer.child).indexes.lookupOf(referrer.column);
+    const lookup = parts.of(referrer.child).indexes.lookupOf(referrer.column);
     // A child that something else hides is not the user's to delete.
     const isHidden = (child: string): boolean =>
       isCascading(referrer) &&
@@ -105,8 +108,15 @@ export function editsOfRowDelete(parts: Parts, id: string, source = deleteSource
   return [dependsOn.length === 0 ? first! : { ...first!, dependsOn }, ...rest];
 }
 
-export const deleteRow = (host: SpaceAccess, parts: Parts, id: string): Write =>
-  writeSlices(host, parts.table.hub.source, editsOfRowDelete(parts, id));
+/** It erases a map that is listed in `problems` for its missing `id`. That has never been a row, so no trash could list it. */
+export function deleteRow(host: SpaceAccess, parts: Parts, id: string): Write {
+  const map = parts.table.pathOf(id);
+  const hasBeenRow =
+    [ID_SUFFIX, EDITED_SUFFIX, TRASHED_SUFFIX, PURGED_SUFFIX].some((each) =>
+      hasLiveEntry(host.entries(map + each), 0),
+    ) || coverIn(host, keyPrefixOf(map)) !== undefined;
+  return hasBeenRow ? writeSlices(host, parts.table.hub.source, editsOfRowDelete(parts, id)) : host.removeUnder(map);
+}
 
 /** Undoes these deletions of a row. Throws `InvalidRow` if its parent is missing, or if a returning row's unique value is taken. */
 export function restoreRow(host: SpaceAccess, { table }: Parts, id: string, deletions: readonly Deletion[]): Write {
@@ -116,7 +126,7 @@ export function restoreRow(host: SpaceAccess, { table }: Parts, id: string, dele
 }
 
 /** Call inside the batch that has these edits. Throws like `restoreRow`. */
-export function checkReturned(source: Source, edits: readonly Edit[]): void {
+function checkReturned(source: Source, edits: readonly Edit[]): void {
   const keys = edits.filter(({ path }) => isMarkPath(path)).map(({ path }) => nameAt(path, 0));
   for (const [at, key] of keys.entries())
     deleterAt(source, key)?.checkReturned(key.slice(key.lastIndexOf('/') + 1), at === 0);
@@ -126,7 +136,7 @@ export function checkReturned(source: Source, edits: readonly Edit[]): void {
  * Writes the edits of a delete or restore. The first slice is the caller's write, and decides. The others follow at once, or
  * after the caller's batch, and are refused with it.
  */
-export function writeSlices(
+function writeSlices(
   host: SpaceAccess,
   source: Source,
   edits: readonly Edit[],
@@ -143,8 +153,13 @@ export function writeSlices(
   const before = idsAt(source, key);
   const writeRest = (write: Write): void => {
     const dependsOn: readonly Dot[] = source.isLeaf ? write.currentDots.slice(0, 1) : [];
-    for (const [head, ...others] of rest)
-      unrecorded(source, () => source.access.write([{ ...head!, dependsOn }, ...others])).catch(() => {});
+    try {
+      for (const [head, ...others] of rest)
+        unrecorded(source, () => source.access.write([{ ...head!, dependsOn }, ...others])).catch(() => {});
+    } catch (error) {
+      // The storage is full or has failed. The first slice stands, so its caller must not get the error.
+      if (!(error instanceof HearsayError)) throw error;
+    }
   };
   const write = check === undefined ? host.write(first) : host.batch(compose);
   if (!isInBatch) writeRest(write);
@@ -160,7 +175,7 @@ const idsAt = ({ access }: Source, key: Path): string =>
   String(coverIn(access, key)?.deletions.map(({ id }) => id) ?? '');
 
 /** Returns the events of this leaf's unvalidated moves out of a row, and out of the rows that cascade from it. */
-function movesOutOf({ table: { definition, hub } }: Parts, id: string): Dot[] {
+function movesOutOf({ table: { definition, hub }, of }: Parts, id: string): Dot[] {
   if (!hub.source.isLeaf) return [];
   const isDeleted = isBelow(parentsOf(hub).records, `${definition.name}/${id}`);
   const dots: Dot[] = [];
@@ -168,8 +183,7 @@ function movesOutOf({ table: { definition, hub } }: Parts, id: string): Dot[] {
   for (const parent of parents) {
     for (const reference of parent.referrers.filter(isCascading)) {
       parents.add(reference.child);
-      for (const dot of partsOf(hub, reference.child).moves.outOf(reference, (each) => isDeleted(parent, each)))
-        dots.push(dot);
+      for (const dot of of(reference.child).moves.outOf(reference, (each) => isDeleted(parent, each))) dots.push(dot);
     }
   }
   return dots;

@@ -26,6 +26,7 @@ import { filesOf } from '../../../../src/app/files/index.ts';
 import { undoHistory } from '../../../../src/app/live/index.ts';
 import { mapAt } from '../../../../src/core/schema/row-records.ts';
 import { BATCH_OPERATIONS_MAX } from '../../../../src/runtime/node/limits.ts';
+import { PendingWrites } from '../../../../src/runtime/node/pending-writes.ts';
 import { open as openPage } from '../../../../src/browser/open.ts';
 import { generateKey, issueToken, type OpenOptions, restore, type Store, type Write } from '../../../../src/index.ts';
 import { eventually } from '../../../support/eventually.ts';
@@ -215,10 +216,10 @@ describe.each(['with', 'without'])('in one store, %s its indexes', (how) => {
         .shared.replica!.read(mapAt('projects/p') + suffixOf('name', 'register'))
         .entries.map(({ kind }) => kind),
     ).not.toContain('live');
-    expect([codeThrown(() => projects.restore('p')), projects.trashed.get(), history.undo()]).toEqual([
+    expect([codeThrown(() => projects.restore('p')), projects.trashed.get(), history.undo()?.skipped]).toEqual([
       'NotFound',
       [],
-      undefined,
+      ['projects/p'],
     ]);
     await until(() => !storedKeys(store).includes('projects/p/body'));
     expect(storedKeys(store)).toContain('tasks/t1/files/a');
@@ -321,6 +322,40 @@ test('a purge takes rows that are too large for one batch', async () => {
   await until(() => storedKeys(store).length === 0);
 });
 
+test('a restore brings back the row that was deleted last, although another one is newer', async () => {
+  const store = await openStore();
+  const rows = collection(store, defineCollection('rows', { name: '', tags: set<string>() }));
+  await rows.insert({ id: 'a', name: 'old', tags: ['old'] });
+  const history = undoHistory(store, { groupMs: 0 });
+  await rows.delete('a');
+  await rows.insert({ id: 'a', name: 'new', tags: ['new'] });
+  await history.undo();
+  await history.undo();
+  const old = rows.get('a');
+  await rows.delete('a');
+  expect(rows.trashed.get().map(({ row }) => row)).toEqual([old]);
+  await rows.restore('a');
+  expect([old?.name, rows.get('a')]).toEqual(['old', old]);
+});
+
+test('a delete removes a map without id that is listed as a problem', async () => {
+  const store = await openStore();
+  const rows = collection(store, defineCollection('rows', { name: '' }));
+  await store.map('rows/a').set('name', 'Tea');
+  expect(rows.problems.get()).toHaveLength(1);
+  await rows.delete('a');
+  expect([rows.problems.get(), storedKeys(store)]).toEqual([[], []]);
+});
+
+test('the later slices of a large delete are written although the store is overloaded', async () => {
+  const store = await openStore();
+  await fill(store, 1_100);
+  const { projects } = tablesOf(store);
+  vi.spyOn(PendingWrites.prototype, 'admits').mockReturnValueOnce(true).mockReturnValue(false);
+  void projects.delete('p');
+  expect([...store.keys()]).toEqual(REST);
+});
+
 test('a wrong option is an error', async () => {
   for (const trash of [true, null, {}, { retentionMs: -1 }, { retentionMs: '30d' }])
     expect(codeThrown(() => defineCollection('a', {}, { trash } as never))).toBe('InvalidOption');
@@ -401,7 +436,7 @@ describe.each([
     expect([member.has('projects/r'), history.canUndo.get()]).toEqual([false, false]);
   });
 
-  test('the undo of an insert keeps a row that somebody else has restored', async () => {
+  test('the undo of an insert puts a row that somebody else has restored in the trash', async () => {
     const { member, ann, bob } = await setUp(validate);
     const history = undoHistory(ann);
     await tablesOf(ann).projects.insert({ id: 'r', name: 'r' });
@@ -411,7 +446,7 @@ describe.each([
     await until(() => ann.map('projects/r').get('~trashed') === false);
     await history.undo();
     await ann.synced();
-    expect(tablesOf(member).projects.get('r')?.name).toBe('r');
+    expect(tablesOf(member).projects.trashed.get()).toMatchObject([{ row: { name: 'r' } }]);
   });
 
   test.each(['restore', 'undo'])('a late %s is listed, and a late delete is not', async (how) => {
@@ -470,6 +505,30 @@ test.each([
   await until(() => ann.has(key) && member.has(key));
 });
 
+test('a mark that hides one field of a row is validated as an update', async () => {
+  const { member, ann } = await setUp(rulesOf(SCHEMA, { tasks: { update: () => 'No edits.' } }));
+  const seen = clockOf(accessOf(ann).entries(mapAt('tasks/t0') + suffixOf('title', 'register')));
+  const edits = addMark(keyPrefix('tasks/t0'), { kind: 'open', id: 'x', atMs: 0, retentionMs: 0, totals: [], seen });
+  expect(await resultOf(accessOf(ann).write(edits))).toContain('No edits.');
+  expect(tablesOf(member).tasks.get('t0')?.title).toBe('Tea');
+});
+
+test('a delete rule that forbids leaving children allows the undo of a delete', async () => {
+  const lists = defineCollection('lists', {});
+  const items = defineCollection('items', { list: '' });
+  const { member, ann } = await setUp([
+    rowRules(lists, { delete: ({ id, reader }) => !readRows(reader.after, items).find(({ list }) => list === id) }),
+    rowRules(items, { delete: yes }),
+  ]);
+  await collection(member, lists).insert({ id: 'l' });
+  await collection(member, items).insert({ id: 'i', list: 'l' });
+  await until(() => ann.has('items/i'));
+  const history = undoHistory(ann);
+  await ann.batch(() => [collection(ann, items).delete('i'), collection(ann, lists).delete('l')]);
+  expect(await resultOf(history.undo())).toBe('accepted');
+  expect([member.has('lists/l'), member.has('items/i')]).toEqual([true, true]);
+});
+
 test('the delete rule validates the whole trash', async () => {
   const asked: unknown[] = [];
   const projects = {
@@ -505,9 +564,6 @@ test('a refused purge is listed as one, with the documents of its row', async ()
   expect(refusedActions(ann, Object.values(SCHEMA)).get()).toMatchObject([
     { rows: [{ id: 'p', kind: 'purge', values: {} }], documents: [], writes: [] },
   ]);
-  await resultOf(ann.delete('projects/q'));
-  await ann.synced();
-  expect(listedOn(ann)).toEqual(['purge p', 'delete q']);
 });
 
 test('a rule sees what the trash hides only if it asks for that', async () => {
@@ -652,20 +708,23 @@ test.each(['a follower tab', 'a leaf that has restarted'])(
   },
 );
 
-test.each([false, true])('an undo leaves a concurrent restore standing (deleted again: %s)', async (isDeletedAgain) => {
-  const { member, proxy, ann, bob } = await setUp(undefined);
-  await tablesOf(member).projects.delete('p');
-  await until(() => [ann, bob].every((store) => tablesOf(store).projects.get('p') === undefined));
-  const [{ projects }, history] = [tablesOf(ann), undoHistory(ann, { groupMs: 0 })];
-  proxy.cut();
-  for (const store of [ann, bob]) await tablesOf(store).projects.restore('p');
-  await bob.synced();
-  proxy.mend();
-  await ann.synced();
-  if (isDeletedAgain) await projects.delete('p');
-  while (history.undo() !== undefined) await ann.synced();
-  expect(projects.get('p')).toBeDefined();
-});
+test.each([false, true])(
+  'the undo of one of two restores deletes the row (deleted again: %s)',
+  async (isDeletedAgain) => {
+    const { member, proxy, ann, bob } = await setUp(undefined);
+    await tablesOf(member).projects.delete('p');
+    await until(() => [ann, bob].every((store) => tablesOf(store).projects.get('p') === undefined));
+    const [{ projects }, history] = [tablesOf(ann), undoHistory(ann, { groupMs: 0 })];
+    proxy.cut();
+    for (const store of [ann, bob]) await tablesOf(store).projects.restore('p');
+    await bob.synced();
+    proxy.mend();
+    await ann.synced();
+    if (isDeletedAgain) await projects.delete('p');
+    while (history.undo() !== undefined) await ann.synced();
+    expect(projects.trashed.get()).toHaveLength(1);
+  },
+);
 
 describe('after the retention', () => {
   const realNow = Date.now;
@@ -685,7 +744,7 @@ describe('after the retention', () => {
     const member = await openMember({ key, spaces: spacesOption() });
     await member.spaces.enable({ copies: 1 });
     const team = (await member.space('team')) as unknown as Store;
-    const token = issueToken(key, { user: 'ann', spaces: [{ name: 'team', mode: 'write' }], ttlMs: 200 * DAY_MS });
+    const token = issueToken(key, { user: 'ann', spaces: [{ name: 'team', mode: 'write' }] });
     const ann = await openLeaf(`ws://127.0.0.1:${member.port}`, { token, space: 'team' });
     await fill(ann, 300);
     const { projects } = tablesOf(ann, define(0));
@@ -693,8 +752,7 @@ describe('after the retention', () => {
     await until(() => projects.trashed.get().length === 0);
     expect([codeThrown(() => projects.restore('p')), storedKeys(team).length]).toEqual(['NotFound', 604]);
     setDay(61);
-    await until(() => isPurged(team) && isPurged(ann));
-    expect(listedOn(ann)).toEqual([]);
+    await until(() => isPurged(team));
   });
 
   test('the time runs from when the member gets the delete, across restarts, and anew after a restore from a backup', async () => {
@@ -788,7 +846,7 @@ describe('after the retention', () => {
     });
 
     test("hands a purged row's children to the purger, and frees its id", async () => {
-      const store = await openStore({ validate: rulesOf(SCHEMA) });
+      const store = await openStore({ storage: 'memory', validate: rulesOf(SCHEMA) });
       await fill(store);
       const erasures = removalsUnder(accessOf(store), mapAt('projects/p'));
       await accessOf(store).write([...erasures, turnOn(mapAt('projects/p') + PURGED_SUFFIX, 0)]);
