@@ -5,7 +5,7 @@
 import { isPresent } from '../../../../crdts/handles/host.ts';
 import { endOfPrefix, parsePath, type Path } from '../../../../crdts/encoding/path.ts';
 import { type Entry, NO_BYTES } from '../../../../crdts/records/record.ts';
-import { EDITED, ORDER } from '../../../../crdts/rows/row-layout.ts';
+import { EDITED, ORDER, TRASHED } from '../../../../crdts/rows/row-layout.ts';
 import { counterValue } from '../../../../crdts/types/counter.ts';
 import { encodeValue, rivals } from '../../../../crdts/types/register.ts';
 import type { Table } from '../reading/table.ts';
@@ -18,10 +18,12 @@ import type { OrphanRecord } from './orphans.ts';
  */
 export function recordsUnder(table: Table, start: Path, isListed?: (entry: Entry) => boolean): OrphanRecord[] {
   const nowMs = Date.now();
+  // Among a replica's own writes, `~trashed` stands for its restore.
+  const internal: unknown[] = isListed === undefined ? [EDITED, ORDER, TRASHED] : [EDITED, ORDER];
   return [...table.hub.source.scan(start, endOfPrefix(start))].flatMap(([path, all]) => {
     const entries = isListed === undefined ? all : all.filter((entry) => entry.kind !== 'live' || isListed(entry));
     const { key, fields, type, element } = parsePath(path);
-    if (fields.length > 1 || fields[0] === EDITED || fields[0] === ORDER || !isPresent(path, entries, nowMs)) return [];
+    if (fields.length > 1 || internal.includes(fields[0]) || !isPresent(path, entries, nowMs)) return [];
     const value =
       type === 'register'
         ? Uint8Array.from(rivals(entries, nowMs)[0]!.body)
