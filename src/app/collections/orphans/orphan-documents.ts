@@ -13,11 +13,13 @@
  *   listed its edits yet, and they may build on those of this one.
  * - There is no sign that the row was deleted. An app may write a document before its row, so the document first waits
  *   for the row, as a file does (orphan-files.ts).
- * - A new row has the id. A chunk that builds on covered ones shows nothing there, so it stays listed.
+ * - A new row has the id. A chunk that builds on covered ones shows nothing there, so it stays listed. Only its timestamp tells
+ *   it from an edit of the new document, so one that is newer than that document is not listed.
  */
 import { documentOf, isMarker, isRootMarker } from '../../../../crdts/documents/chunk-path.ts';
 import { Clock, clockFrom, clockOf } from '../../../../crdts/causality/clock.ts';
 import type { Actor } from '../../../../crdts/causality/dot.ts';
+import { isMarkPath } from '../../../../crdts/deletes/mark-path.ts';
 import { endOfPrefix, keyPrefix, nameAt, parsePath, type Path } from '../../../../crdts/encoding/path.ts';
 import { type Entry, NO_BYTES, ofKind } from '../../../../crdts/records/record.ts';
 import type { Edit } from '../../../../crdts/records/records.ts';
@@ -84,7 +86,7 @@ export class OrphanDocuments implements OrphanFinder {
   }
 
   suspectsAt(path: Path): string[] {
-    if (documentOf(path) !== null) return [nameAt(path, 0)];
+    if (documentOf(path) !== null || isMarkPath(path)) return [nameAt(path, 0)];
     const table = this.#table;
     const id = lostRowAt(table, path);
     if (id === undefined) return [];

@@ -28,16 +28,21 @@
  * tab can take it, also after a restart.
  *
  * Orphans are found incrementally. Each changed record yields *suspects*, which are the ids of what it may have
- * orphaned, and `#examine` looks at each suspect.
+ * orphaned, and `#examine` looks at each suspect. At the start, a leaf searches its own writes. A member may have written
+ * every row, so it searches below the marks of deletes instead. It misses what a purge has orphaned while no program used the
+ * collection.
  *
  * The folder also has other protections against deletes. unsent-moves.ts makes the delete of a row depend on the moves
  * out of that row. moved-rows.ts and undone-moves.ts rescue a moved row from a forced purge. kept-titles.ts
  * remembers what deleted rows were called.
  */
-import type { Path } from '../../../../crdts/encoding/path.ts';
+import { ROW_ID } from '../../../../crdts/deletes/cover.ts';
+import { MARK_SUFFIX } from '../../../../crdts/deletes/mark-path.ts';
+import { keysPrefix, type Path } from '../../../../crdts/encoding/path.ts';
 import { hashOf } from '../../../../crdts/encoding/text-hashes.ts';
 import type { Edit } from '../../../../crdts/records/records.ts';
 import { digits, BLANK, type StoredRefusal } from '../../../core/cluster/notices.ts';
+import { isCascading } from '../../../core/schema/row-state.ts';
 import { idle, soon, type Timer } from '../../../platform/system/timers.ts';
 import { Cursor } from '../../live/hub.ts';
 import type { Source } from '../../live/source.ts';
@@ -81,7 +86,7 @@ export interface Orphan {
 
 /** Finds one kind of orphan in one collection. The finder chooses the ids, such as a row's id or a file's key. */
 export interface OrphanFinder {
-  /** Begins a search of the stored records. It is called when the changed records are not known, as at the start. */
+  /** Begins a leaf's search of the stored records. It is called when the changed records are not known, as at the start. */
   restart(replica: ReplicaReader): void;
   /**
    * Returns the next paths of that search, if any. It is called in every turn, before `find`, so a finder can also
@@ -106,6 +111,7 @@ export interface OrphanFinder {
 }
 
 export class Orphans {
+  readonly #table: Table;
   readonly #finder: OrphanFinder;
   readonly #source: Source;
   readonly #refusals: Refusals;
@@ -134,10 +140,13 @@ export class Orphans {
    * Ends the subscription to the list of refusals. That exists only while there are receipts, to notice a dismissal.
    */
   #unsubscribe: (() => void) | undefined;
+  /** A member's search, while it runs. */
+  #marked: Iterator<Path, void> | undefined;
   #due: 'soon' | 'later' | undefined;
   #undecidedTimer: Timer | undefined;
 
   constructor(table: Table, finder: OrphanFinder) {
+    this.#table = table;
     this.#finder = finder;
     this.#source = table.hub.source;
     this.#refusals = this.#source.shared.refusals;
@@ -175,12 +184,14 @@ export class Orphans {
   #work(replica: ReplicaReader): void {
     const receipts = this.#receipts();
     this.#cursor.pull((paths) => {
-      if (paths === null) this.#finder.restart(replica);
-      else this.#suspect(paths);
+      if (paths !== null) this.#suspect(paths);
+      else if (this.#source.isLeaf) this.#finder.restart(replica);
+      else this.#marked = markedKeysAbove(this.#table, replica);
       this.#areReceiptsDue = true;
     });
     // A search finds suspects faster than they are examined.
     this.#suspect(this.#finder.search(replica, this.#suspects.size < TURN_SUSPECTS));
+    if (this.#marked !== undefined && this.#suspects.size < TURN_SUSPECTS) this.#searchMarks(this.#marked);
     for (const id of this.#areReceiptsDue ? receipts.keys() : []) this.#suspects.add(id);
     // A receipt may be gone before the list of refusals has reported that change.
     for (const id of this.#withReceipt) if (!receipts.has(id)) this.#suspects.add(id);
@@ -198,8 +209,20 @@ export class Orphans {
     this.#followRefusals(receipts.size > 0);
     if (this.#finder.undecided?.size && this.#undecidedTimer === undefined)
       this.#undecidedTimer = idle(setTimeout(this.#recheckUndecided, UNDECIDED_MS));
-    if (this.#suspects.size > 0 || this.#finder.isSearching) this.#schedule('soon');
+    if (this.#suspects.size > 0 || this.#finder.isSearching || this.#marked !== undefined) this.#schedule('soon');
     else if (this.#waiting.size > 0) this.#schedule(isDecided() ? 'soon' : 'later');
+  }
+
+  /** Treats the next marked keys as if their delete had just arrived. */
+  #searchMarks(keys: Iterator<Path, void>): void {
+    const { hub, prefix } = this.#table;
+    const paths: Path[] = [];
+    while (this.#marked !== undefined && paths.length < 2 * TURN_SUSPECTS) {
+      const next = keys.next();
+      if (next.done === true) this.#marked = undefined;
+      else paths.push(next.value + ROW_ID, next.value + MARK_SUFFIX);
+    }
+    this.#suspect((hub.relations?.withDependents(paths) ?? paths).filter((path) => path.startsWith(prefix)));
   }
 
   readonly #recheckUndecided = (): void => {
@@ -285,6 +308,15 @@ export class Orphans {
     } catch {
       // The user may have lost the right to write the orphan's key. The orphan then stays stored.
     }
+  }
+}
+
+/** Yields the marked keys of a collection, and of those that it cascades from. */
+function* markedKeysAbove({ definition }: Table, replica: ReplicaReader): Generator<Path, void> {
+  const reached = new Set([definition]);
+  for (const { name, references } of reached) {
+    for (const { parent } of references.filter(isCascading)) reached.add(parent);
+    yield* replica.markedKeys(keysPrefix(`${name}/`));
   }
 }
 

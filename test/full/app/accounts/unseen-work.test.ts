@@ -1,20 +1,23 @@
 /** Work that a delete has not seen is listed by its writer, also on a member, and a restore shows all of it. */
 import { expect, test } from 'vitest';
+import * as Y from 'yjs';
 import { Client } from '../../../../src/api/client/index.ts';
 import { refusedActions } from '../../../../src/app/accounts/index.ts';
 import {
   collection,
   counter,
   defineCollection,
+  ref,
   rowRules,
   schemaRule,
   stock,
 } from '../../../../src/app/collections/index.ts';
+import { HearsayProvider } from '../../../../src/app/documents/yjs.ts';
 import { generateKey, issueToken, type OpenOptions, type Store } from '../../../../src/index.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { openLeaf } from '../../../support/features/files.ts';
 import { spacesOption } from '../../../support/features/spaces.ts';
-import { afterEachTidy, later, openStore, QUICK, until } from '../../../support/stores.ts';
+import { afterEachTidy, later, openStore, QUICK, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();
 
@@ -142,3 +145,38 @@ test.each(['insert', 'PUT', 'merging PUT'])(
     expect(hub.store.map('products/tea').field('name').register().conflicts()).toEqual(['Mate', 'Green tea']);
   },
 );
+
+test('a member that starts a collection lists the work that a delete has missed before', async () => {
+  const projects = defineCollection('projects', { name: '' });
+  const tasks = defineCollection('tasks', { project: ref(projects, { onDelete: 'cascade' }) }, { documents: ['body'] });
+  const comments = defineCollection('comments', { text: '', task: ref(tasks, { onDelete: 'cascade' }) });
+  const options = { dir: temporaryDir(), key, listen: { port: 0 } };
+  let member = await openStore(options);
+  await collection(member, projects).insert({ id: 'p' });
+  await collection(member, tasks).insert({ id: 'seen', project: 'p' });
+  const leaf = { dir: temporaryDir(), role: 'leaf', token: issueToken(key, { user: 'ann', write: [''] }) } as const;
+  let office = await openStore({ ...leaf, join: [String(member.address)] });
+  await office.synced();
+  await office.pauseSync();
+  await collection(office, projects).delete('p');
+  await collection(member, tasks).insert({ id: 'late', project: 'p' });
+  await collection(member, comments).insert({ id: 'c', task: 'late' });
+  const provider = new HearsayProvider(member, 'tasks/seen/body', new Y.Doc());
+  provider.doc.getText('text').insert(0, 'Tea');
+  await provider.saved();
+  provider.destroy();
+  await Promise.all([office.close(), member.close()]);
+  member = await openStore(options);
+  office = await openStore({ ...leaf, join: [String(member.address)] });
+  await office.resumeSync();
+  await until(() => !member.has('projects/p'));
+  later(
+    collection(member, comments)
+      .query()
+      .subscribe(() => {}),
+  );
+  const refused = refusedActions(member, [projects, tasks, comments]);
+  const listed = () =>
+    refused.get().flatMap(({ rows, documents }) => [...rows.map(({ id }) => id), ...documents.map(({ key }) => key)]);
+  await eventually(() => expect(listed().sort()).toEqual(['c', 'late', 'tasks/seen/body']));
+});
