@@ -108,8 +108,8 @@ test('the list gives both counts, and no other page repeats them', () => {
   expect(PAGES.filter((page) => count.test(textAt(page)))).toEqual([KNOWN_FAULTS]);
 });
 
-test('most faults of ordinary use lose work, as the README and the comparison say', () => {
-  expect(ordinary.filter(losesWork).length).toBeGreaterThan(ordinary.length / 2);
+test('no fault of ordinary use loses work, as the README says', () => {
+  expect(idsOf(ordinary.filter(losesWork))).toEqual([]);
 });
 
 /** The rows of the table of maturity. */
