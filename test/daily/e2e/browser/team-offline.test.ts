@@ -74,7 +74,7 @@ test.skipIf(!hasCaddy)('users keep their offline work, and empty the trash', asy
   await cy.page.goto(await invite());
   await cy.enter('Your name', 'Cy');
   await ann.go('Projects');
-  for (const name of ['Attic', 'Barn', 'Garden', 'House', 'Shed']) await ann.enter('New project', name);
+  for (const name of ['Attic', 'Garden', 'House', 'Shed']) await ann.enter('New project', name);
   await ann.go('Tasks');
   await ann.enter('New task', 'Fix the gate');
   await bob.enter('New task', 'Renew the permit');
@@ -136,6 +136,9 @@ test.skipIf(!hasCaddy)('users keep their offline work, and empty the trash', asy
   await move(bob, 'Insulate', 'House');
   await purgeProject(ann, 'Attic');
   bob.line.mend();
+  // The comment arrives before the move that saves its task.
+  await bob.sees(notSaved, 'Your new comment “Or cork” was not saved, because “Insulate” was missing at the time.');
+  await bob.click('Try again');
   await bob.hasStatus('Saved');
   expect(await ann.download('Insulate', 'plan.txt')).toBe('Ten rolls');
   await inTask(ann, 'Insulate', () =>
