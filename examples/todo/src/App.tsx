@@ -1,6 +1,7 @@
 import { useCollection, useField, useIsUnsent, useQueryIds, useRow, useStatus, useStore } from 'hearsay/react';
 import { memo, useState } from 'react';
 import { type Filter, FILTER_NAMES, FILTERS } from './filters.ts';
+import { NotSaved } from './NotSaved.tsx';
 import { todos } from './schema.ts';
 import { Status } from './Status.tsx';
 
@@ -12,6 +13,7 @@ export function App() {
         <h1>To-do</h1>
         <Status />
       </header>
+      <NotSaved />
       <NewTodo />
       <nav aria-label="Filter">
         {FILTER_NAMES.map((name) => (

@@ -1,8 +1,14 @@
 import type { StoreStatus } from 'hearsay';
+import type { RefusedAction } from 'hearsay/accounts';
 
 export const NEW_VERSION = 'This app has a new version. Your changes are kept.';
 
 export const messageOf = (error: unknown) => (error instanceof Error ? error.message : String(error));
+
+export function describeUnsaved({ rows, reason }: RefusedAction) {
+  const title = rows[0]?.values['title'];
+  return `Your change ${typeof title === 'string' ? `“${title}”` : 'to a to-do'} is not in the list. ${reason}`;
+}
 
 /** Returns the text of the status line, and its class in style.css. */
 export function describeStatus({ failure, peers, sync, updateRequired }: StoreStatus) {

@@ -5,6 +5,7 @@ import type { Page } from 'playwright-core';
 import { expect, test } from 'vitest';
 import { startDev, VITE } from './apps.ts';
 import { run, startNode } from '../processes/cli-process.ts';
+import { startProxy } from '../network/proxy.ts';
 import { eventually } from '../eventually.ts';
 import { checkTypes, create, edit, exec, fitsScreen, type PhoneAt } from './new-app.ts';
 import { later } from '../stores.ts';
@@ -49,6 +50,32 @@ export function testTodoApp(framework: string, phoneAt: PhoneAt): void {
     });
     await denied.goto(origin);
     expect(await denied.getByRole('alert').textContent()).toMatch(/^Something went wrong.*Storage is denied/s);
+  });
+
+  test('to-do: an offline edit of a deleted item is shown, and returns with its restore', async () => {
+    const app = await create('todo', framework);
+    await exec(app, VITE, 'build');
+    const node = await startNode(['--serve', 'dist', '--host', '127.0.0.1'], { cwd: app });
+    later(() => node.stop());
+    const line = await startProxy(node.port);
+    later(() => line.close());
+    const [one, two] = await Promise.all([phoneAt(`http://localhost:${node.port}`), phoneAt(line.url)]);
+    await add(one, 'Milk');
+    await lists(two, ['Milk']);
+    await two.waitForFunction(() => navigator.serviceWorker.controller !== null);
+    line.cut();
+    await hasStatus(two, /^Offline/);
+    await two.getByLabel('Title', { exact: true }).fill('Oat milk');
+    await one.getByLabel('Delete Milk').click();
+    await hasStatus(one, /^Synced$/);
+    line.mend();
+    const notice = two.getByRole('alert').filter({ hasText: /“Oat milk”.*deleted/ });
+    await notice.waitFor();
+    await lists(two, []);
+    await fitsScreen(two);
+    await notice.getByRole('button', { name: 'Restore' }).click();
+    for (const page of [one, two]) await lists(page, ['Oat milk']);
+    await notice.waitFor({ state: 'detached' });
   });
 
   test('to-do: the build is served by a node, loads and writes without it, and takes an update', async () => {

@@ -1,6 +1,7 @@
 <script lang="ts">
 import { useCollection, useQueryIds, useStatus, useStore } from 'hearsay/svelte';
 import { type Filter, FILTER_NAMES, FILTERS } from './filters.ts';
+import NotSaved from './NotSaved.svelte';
 import { todos } from './schema.ts';
 import Status from './Status.svelte';
 import Todo from './Todo.svelte';
@@ -31,6 +32,7 @@ function clearDone() {
     <h1>To-do</h1>
     <Status />
   </header>
+  <NotSaved />
   <form onsubmit={add}>
     <input bind:value={newTitle} aria-label="New to-do" placeholder="What needs doing?" autocomplete="off" />
     <button class="primary">Add</button>

@@ -2,6 +2,7 @@
 import { useCollection, useQueryIds, useStatus, useStore } from 'hearsay/vue';
 import { computed, ref } from 'vue';
 import { type Filter, FILTER_NAMES, FILTERS } from './filters.ts';
+import NotSaved from './NotSaved.vue';
 import { todos } from './schema.ts';
 import Status from './Status.vue';
 import Todo from './Todo.vue';
@@ -33,6 +34,7 @@ function clearDone() {
       <h1>To-do</h1>
       <Status />
     </header>
+    <NotSaved />
     <form @submit.prevent="add">
       <input v-model="newTitle" aria-label="New to-do" placeholder="What needs doing?" autocomplete="off" />
       <button class="primary">Add</button>
