@@ -840,7 +840,8 @@ describe('after the retention', () => {
       setDay(31);
       const store = await openOld(dir);
       await until(() => [...store.keys()].join() === REST.join());
-      expect([isClosed(store), isPurged(store)]).toEqual([true, false]);
+      await until(() => isClosed(store));
+      expect(isPurged(store)).toBe(false);
       setDay(92);
       await until(() => isPurged(store));
     });

@@ -55,7 +55,7 @@ export interface CompensatingValue {
   readonly refused: Dot | null;
   /** For a value: the refused events that caused this compensating value and those before it. Absent in the notes of earlier releases. */
   readonly causes?: readonly Dot[];
-  /** For a restored value: the compensating values before this one. Absent in the notes of earlier releases. */
+  /** For a value: the compensating values before this one, which a delete may have seen instead. Absent in the notes of earlier releases. */
   readonly copies?: readonly Dot[];
   /** For a counter: the compensating values before this one, each with its `stretch`. Absent in the notes of earlier releases. */
   readonly forerunners?: readonly (Dot & { readonly stretch: ChainSegment })[];

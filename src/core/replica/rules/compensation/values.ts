@@ -110,7 +110,7 @@ export class ValueCompensations {
       const others = earlier?.causes?.filter((each) => each.actor !== cause?.actor) ?? [];
       const causes = others.concat(cause ?? []).slice(-CAUSES_MAX);
       const note = { path, original: earlier?.original ?? { actor, n }, generation, refused, causes, stretch: null };
-      if (earlier === undefined || rankOf(entry.time) !== RESTORED) return note;
+      if (earlier === undefined) return note;
       return { ...note, copies: [...(earlier.copies ?? []), { actor, n }].slice(-COPIES_MAX) };
     });
     this.#notes.describeNextEvents(compensatingValues);
