@@ -75,6 +75,8 @@ export interface AgreementFeature extends Feature, AgreementCalls {
 export interface TrashFeature extends Feature, TrashAccess {
   /** The collections of the member's schema, and those that its program uses. */
   readonly catalog: Catalog;
+  /** Whether the catalog has the collection of this key. */
+  knowsRow(key: string): boolean;
   /** Deletes a row with its cascade. Returns undefined if the catalog lacks its collection. */
   deleteRow(host: SpaceAccess, key: string): Write | undefined;
 }

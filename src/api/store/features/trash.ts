@@ -46,6 +46,7 @@ class Trash implements TrashFeature {
   #schemaTimer: Timer | undefined;
   #oldTrashTimer: Timer | undefined;
   #markCount = 0;
+  #isFresh = false;
   #isConverting = false;
   #isClosed = false;
 
@@ -84,6 +85,14 @@ class Trash implements TrashFeature {
     this.#cached = undefined;
     if (this.#schemaTimer !== undefined) this.#space.replica.purger!.revisitAll();
     this.#scheduleConversion(0);
+  }
+
+  /** `catalog` reads the published schema. Once per run of synchronous code is enough, and keeps plain deletes fast. */
+  knowsRow(key: string): boolean {
+    const catalog = (this.#isFresh ? this.#cached?.catalog : undefined) ?? this.catalog;
+    if (!this.#isFresh) queueMicrotask(() => (this.#isFresh = false));
+    this.#isFresh = true;
+    return catalog.collectionAt(key) !== undefined;
   }
 
   deleteRow(host: SpaceAccess, key: string): Write | undefined {

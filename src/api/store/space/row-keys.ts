@@ -20,6 +20,6 @@ export function deleteRowAt(
   const key = nameAt(prefix, 0);
   const slash = key.lastIndexOf('/');
   const deleter = context.rowDeleters.get(key.slice(0, slash));
-  if ((deleter ?? context.trash) === undefined || !isRowAt(host, key)) return undefined;
+  if ((deleter === undefined && context.trash?.knowsRow(key) !== true) || !isRowAt(host, key)) return undefined;
   return deleter === undefined ? context.trash!.deleteRow(host, key) : deleter(host, key.slice(slash + 1));
 }
