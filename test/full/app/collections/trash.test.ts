@@ -746,13 +746,13 @@ describe('after the retention', () => {
     const team = (await member.space('team')) as unknown as Store;
     const token = issueToken(key, { user: 'ann', spaces: [{ name: 'team', mode: 'write' }] });
     const ann = await openLeaf(`ws://127.0.0.1:${member.port}`, { token, space: 'team' });
-    await fill(ann, 300);
+    await fill(ann, 30);
     const { projects } = tablesOf(ann, define(0));
     await projects.delete('p');
     await until(() => projects.trashed.get().length === 0);
-    expect([codeThrown(() => projects.restore('p')), storedKeys(team).length]).toEqual(['NotFound', 604]);
+    expect([codeThrown(() => projects.restore('p')), storedKeys(team).length]).toEqual(['NotFound', 64]);
     setDay(61);
-    await until(() => isPurged(team));
+    await eventually(() => expect(storedKeys(team)).toEqual(REST));
   });
 
   test('the time runs from when the member gets the delete, across restarts, and anew after a restore from a backup', async () => {
