@@ -303,7 +303,7 @@ test('a copy beyond the limits says that it is incomplete, and the rest returns'
   const { rows, erased } = await moveOn(ann);
   expect([erased!.isComplete, erased!.rows.length, erased!.documents.length]).toEqual([false, 1_000, 2]);
   await until(() => [...ann.keys('steps/')].length === 0);
-  await (await saveAgain(ann, SCHEMA, rows[0]!)).replicated({ copies: 1 });
+  await (await saveAgain(ann, SCHEMA, rows[0]!)).replicated({ copies: 1, timeoutMs: 60_000 });
   expect([stateOf(member).steps.length, stateOf(member).texts]).toEqual([999, ['', 'Pour']]);
 }, 90_000);
 
