@@ -82,6 +82,8 @@ function contentsOf(release: Release, kind: Kind, space: string): Contents {
       edited: 'unsent',
       new: 'unsent',
       ...(space === '' && { last: 'unsent' }),
+      // Row rules refuse an erasing delete. Without batches, they refuse only its removal of `id`.
+      deleted: has(release, 'batches') ? 'sent' : '',
       // Each record is validated by itself, so only the title is refused.
       ...(!has(release, 'batches') && { unchecked: '' }),
     },
@@ -101,7 +103,11 @@ const listedIn = (release: Release, space: string): Unsaved => ({
 /** What the upgraded member refuses. */
 function refusedNowIn(release: Release, space: string): string[] {
   if (space === SPACES.unsent) return [];
-  return [...(has(release, 'undo') ? [`app/undone ${FORBIDDEN}`] : []), `todos/unchecked ${FORBIDDEN}`];
+  return [
+    ...(has(release, 'undo') ? [`app/undone ${FORBIDDEN}`] : []),
+    'todos/deleted',
+    `todos/unchecked ${FORBIDDEN}`,
+  ];
 }
 
 interface Trial {
@@ -131,7 +137,7 @@ async function checkOffline(trial: Trial): Promise<void> {
     const unchecked = name === SPACES.unsent ? {} : { unchecked: FORBIDDEN };
     const space = device.space(name);
     await eventually(async () => {
-      expect(await space.contents(), name).toEqual({ ...rest, rows: { ...rows, ...unchecked } });
+      expect(await space.contents(), name).toEqual({ ...rest, rows: { ...rows, ...unchecked, deleted: undefined } });
       expect(await space.unsaved(), name).toEqual(listedIn(release, name));
     });
     if (rest.files.includes('files/unsent')) expect(await space.readFile('files/unsent')).toBe(textOfFile('unsent'));

@@ -166,8 +166,10 @@ export class AppSpace {
 
   unsaved(): Unsaved {
     const { refusedWrites, withheldWrites } = this.#library as Required<Library>;
+    const lineOf = ({ key, value }: { key: string; value: unknown }): string | never[] =>
+      key === 'todos/deleted' ? key : value === FORBIDDEN || value === 'unsent' ? `${key} ${value}` : [];
     const linesOf = (items: readonly { key: string; value: unknown }[]): string[] =>
-      items.flatMap(({ key, value }) => (value === FORBIDDEN || value === 'unsent' ? `${key} ${value}` : [])).sort();
+      [...new Set(items.flatMap(lineOf))].sort();
     return { refused: linesOf(refusedWrites(this.#space).get()), withheld: linesOf(withheldWrites(this.#space).get()) };
   }
 }
