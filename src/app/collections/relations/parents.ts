@@ -11,7 +11,7 @@ import { coversKey } from '../../../core/cluster/prefixes.ts';
 import { endOfName, nameAt, type Path, SYSTEM, TYPE_BYTES } from '../../../../crdts/encoding/path.ts';
 import { PURGED_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
 import type { Hub } from '../../live/hub.ts';
-import type { RecordSource } from '../../../core/schema/row-records.ts';
+import { existsAt, type RecordSource } from '../../../core/schema/row-records.ts';
 import { WeakCache } from '../../live/weak-cache.ts';
 import type { Definition, Reference } from '../schema/definition.ts';
 import {
@@ -56,6 +56,8 @@ export class Parents {
   readonly #children = new WeakCache<Definition>();
   /** The keys of the rows that were found missing. Null if there were too many. */
   #missed: Set<string> | null = new Set();
+  /** The keys of the last purge, while they have no row. */
+  #purged = new Set<string>();
   /** The records with the answers since the last step. */
   #snapshot: (RowSource & { readonly known: Known }) | undefined;
   /** Like `records`, and notes the rows that it finds missing. */
@@ -111,10 +113,16 @@ export class Parents {
     return this.#dependents.get(dependent.reference.parent.name, () => new Set<Dependent>()).add(dependent);
   }
 
+  /** Call before a purge. It changes nothing for the children of a row that is absent already, and finding them may take a scan. */
+  purging(keys: readonly string[]): void {
+    this.#purged = new Set(keys.filter((key) => !existsAt(this.records, key)));
+  }
+
   #withDependents(changed: readonly Path[] | null): readonly Path[] | null {
     this.#snapshot = undefined;
     const held = this.#held;
     this.#held = this.#interests;
+    if (changed === null) this.#purged.clear();
     if (changed === null || held !== this.#held) return null;
     const added = new Set<Path>();
     try {
@@ -133,6 +141,8 @@ export class Parents {
     for (const path of paths) {
       if (path[0] === SYSTEM || !(path.endsWith(TYPE_BYTES.register) || path.endsWith(PURGED_SUFFIX))) continue;
       const key = nameAt(path, 0);
+      if (this.#purged.has(key) && existsAt(this.records, key)) this.#purged.delete(key);
+      if (this.#purged.has(key) && !path.endsWith(PURGED_SUFFIX)) continue;
       const slash = key.lastIndexOf('/');
       for (const dependent of this.#dependents.find(key.slice(0, slash)) ?? []) {
         const { parent } = dependent.reference;

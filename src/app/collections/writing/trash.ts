@@ -79,6 +79,7 @@ export function purgeRows(host: SpaceAccess, parts: Parts, ids: readonly string[
     for (const group of purgeGroupsOf(ids.filter((id) => table.canHave(id)))) {
       for (const id of group)
         if (isMarked(table, id)) unrecorded(source, () => deleteRow(host, parts, id), true).catch(() => {});
+      parentsOf(table.hub).purging(group.map((id) => `${table.definition.name}/${id}`));
       const edits = group.flatMap((id) => editsOfPurge(records, keyOf(table, id), force));
       if (edits.length > 0) writes.push(...slicesOf(edits).map(write));
     }
