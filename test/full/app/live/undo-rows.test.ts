@@ -206,7 +206,7 @@ describe('under row rules', () => {
   /** Users insert only in their own name. The author of a row and the moderator may delete it. */
   async function setUp(user: string) {
     const key = generateKey();
-    type Own = { user: string | undefined; before: { author: string }; after: { author: string; title?: string } };
+    type Own = { user: string | null; before: { author: string }; after: { author: string; title?: string } };
     const rules = {
       insert: ({ user, after }: Omit<Own, 'before'>) => after.author === user,
       update: ({ after }: Own) => (after.title ?? '').length < 20 || 'Too long.',
