@@ -1,8 +1,5 @@
 /** Defaults and restored values beside concurrent edits, on real leaves and a member. */
 import { describe, expect, test } from 'vitest';
-import { endOfPrefix, typeOf } from '../../../../crdts/encoding/path.ts';
-import { ofKind } from '../../../../crdts/records/record.ts';
-import { restoreCounter, restoreValue } from '../../../../crdts/records/restore.ts';
 import { undoHistory } from '../../../../src/app/live/index.ts';
 import { Client } from '../../../../src/api/client/index.ts';
 import { refusedWrites } from '../../../../src/app/accounts/index.ts';
@@ -48,14 +45,8 @@ async function setUp(hasRules: boolean) {
 }
 
 async function deleteAndRestore(store: Store): Promise<void> {
-  const [host, { path }] = [store.key('days/a')['spaceHost'], store.map('days/a')];
-  const edits = [...host.scan(path, endOfPrefix(path))].flatMap(([at, entries]) =>
-    typeOf(at) === 'counter'
-      ? restoreCounter(at, entries)
-      : ofKind(entries, 'live').map((each) => restoreValue(at, each)),
-  );
   await rowsOf(store).delete('a');
-  await host.write(edits);
+  await rowsOf(store).restore('a');
 }
 
 describe.each([false, true])('with rules: %s', (hasRules) => {
