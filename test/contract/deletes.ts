@@ -140,7 +140,7 @@ export const DELETES: readonly Feature[] = [
       );
       await projects.restore('p');
       await watchUntil(isWhole);
-      await here.delete(`${p}projects/p`);
+      await projects.delete('p');
       await watchUntil(() => present.size === 0);
     },
   },
