@@ -73,7 +73,7 @@ const inOne = (way: keyof typeof WAYS): Feature => ({
         projects.insert({ id: 'p', name: 'first', votes: 5, tags: ['a'] }),
         tasks.insert({ title: 'task', project: 'p' }),
         notes.insert({ text: 'note', project: 'p' }),
-        projects.delete('p'),
+        here.delete(`${p}projects/p`),
       ],
       ' |  | note - | first',
     );
