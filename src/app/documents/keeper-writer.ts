@@ -117,7 +117,7 @@ export class KeeperWriter {
     try {
       this.#parts.chain.prepare();
       if (this.#unwritten.length > UNWRITTEN_MAX) this.#unwritten = [this.#parts.library.merge(this.#unwritten)];
-      let markers: Marker[] = this.#parts.deletes.checkRoots() ? [] : ['root'];
+      const markers: Marker[] = this.#parts.deletes.checkRoots() ? [] : ['root'];
       if (this.#parts.deletes.isCovered) return this.#writeCovered(isUrgent);
       if (this.#parts.library.needsHistory === true && !this.#parts.keepsHistory()) markers.push('history');
       if (this.#parts.deletes.isDetached || this.#mayNeedRoom) return this.#writeWhole(markers);
