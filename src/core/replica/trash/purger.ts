@@ -115,7 +115,7 @@ export class Purger {
 
   /** Call for every change to a record. */
   changed(path: Path, before: readonly Entry[], after: readonly Entry[]): void {
-    if (!isMarkPath(path)) return void (this.#engine.marks.has(path) && this.#note(keyPrefixOf(path)));
+    if (!isMarkPath(path)) return this.#noteValue(path);
     const key = keyPrefixOf(path);
     const [had, has] = [deletionsIn(before), deletionsIn(after)];
     const isNew = (each: Deletion): boolean => !had.some(({ id, kind }) => id === each.id && kind === each.kind);
@@ -127,6 +127,12 @@ export class Purger {
       [...had, ...has].every(({ parent }) => parent !== undefined) &&
       has.length + had.length === 1;
     if (!isOwnChange) this.#note(key);
+  }
+
+  /** Until the index is complete, any key may have marks. The first pass then visits those that do. */
+  #noteValue(path: Path): void {
+    const { marks } = this.#engine;
+    if (marks.isComplete && marks.has(path)) this.#note(keyPrefixOf(path));
   }
 
   #note(key: Path): boolean {
