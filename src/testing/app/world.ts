@@ -700,6 +700,8 @@ export class World {
   /** Lets the retention pass, and then the grace period. The members must then have erased all deleted rows, and nothing else. */
   async #checkPurged(): Promise<void> {
     if (this.#markedKeys().length === 0) return;
+    // A check in a device's process may have started work on a member, which would stop with that process.
+    await this.#process.sleep(QUIET_MS);
     for (const device of this.#devices.values()) device.crash();
     const retentions = this.#existing.flatMap(({ ledger }) => ledger.markings.map(({ retentionMs }) => retentionMs));
     const own = Object.values(this.#app.versions[0].collections).map(({ trash }) => trash?.retentionMs ?? RETENTION_MS);

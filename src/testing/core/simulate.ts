@@ -54,7 +54,7 @@ export interface Report {
   readonly failures: readonly Failure[];
   /** How often each fault was injected and each branch of the replicas was reached. */
   readonly counts: ReadonlyMap<string, number>;
-  /** How often a check passed only because a known fault can explain the result, by the fault's id, such as `F4`. */
+  /** How often a check passed only because a known fault can explain the result, by the fault's id, such as `F2`. */
   readonly excused?: Readonly<Record<string, number>>;
   readonly events: number;
   readonly messages: number;

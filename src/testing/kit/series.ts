@@ -32,7 +32,7 @@ export interface SeriesReport {
   readonly elapsedMs: number;
   /** How often each fault, answer and error occurred. */
   readonly counts: ReadonlyMap<string, number>;
-  /** How often a check passed only because a known fault can explain the result, by the fault's id, such as `F4`. */
+  /** How often a check passed only because a known fault can explain the result, by the fault's id, such as `F2`. */
   readonly excused?: Readonly<Record<string, number>>;
   /** The simulation stops at its first failure. */
   readonly failures: readonly SeriesFailure[];
