@@ -46,6 +46,7 @@ import { type Belongings, belongingsAt } from './belongings.ts';
 import type { Cascade, CascadeReferrer } from './cascade.ts';
 import { editsOfUpdate } from './row-changes.ts';
 import { type RowReference, suffixOfReference } from './row-state.ts';
+import { addToGroup } from '../../../crdts/ordered/groups.ts';
 
 /** How long a delete can be undone, unless the collection has the option `trash`. */
 export const RETENTION_MS = 30 * 86_400_000;
@@ -166,7 +167,11 @@ export { editsOfAddition } from '../../../crdts/deletes/mark.ts';
 // ---------------------------------------------------------------- restore
 
 export const notInTrash = (collection: string, id: string): HearsayError =>
-  new HearsayError('NotFound', `The trash of ${collection} has no row ${id}. It may have been purged.`, { id });
+  new HearsayError(
+    'NotFound',
+    `The trash of ${collection} has no row ${id}. It may have been purged, or deleted with its parent.`,
+    { id },
+  );
 
 /**
  * Returns the edits that undo these deletions of a root, which may be none for a row in the trash of 0.6.0.
@@ -190,18 +195,20 @@ export function deletionsBelow(
   id: string,
 ): (readonly [Path, Deletion])[] {
   const byParent = new Map<Path, (readonly [Path, Deletion])[]>();
+  const roots = new Set<Path>();
   for (const key of new Set(source.markedBy(id))) {
     const cover = coverIn(source, key);
-    for (const each of [...(cover?.deletions ?? []), ...(cover?.voided ?? [])])
-      if (each.id === id && each.parent !== undefined && byParent.get(each.parent)?.push([key, each]) === undefined)
-        byParent.set(each.parent, [[key, each]]);
+    for (const each of [...(cover?.deletions ?? []), ...(cover?.voided ?? [])].filter((one) => one.id === id))
+      if (each.parent === undefined) roots.add(key);
+      else addToGroup(byParent, each.parent, [key, each]);
   }
   const below: (readonly [Path, Deletion])[] = [];
   const parents = new Set([root]);
   for (const parent of parents)
     for (const child of byParent.get(parent) ?? []) {
       below.push(child);
-      parents.add(child[0]);
+      // A child that has been purged keeps its own children (`editsOfPurge`).
+      if (!roots.has(child[0])) parents.add(child[0]);
     }
   return below;
 }
@@ -211,13 +218,23 @@ export function deletionsBelow(
 /** The records that a purge erases itself. Members erase the rest once they have it. */
 const ERASED_MAX = 1_000;
 
-/** Returns the edits that end the undo of a row's own deletes, and erase its values. With `force`, members erase its children at once. */
+/**
+ * Returns the edits that end the undo of a row's own deletes, and erase its values. With `force`, members erase its children at once.
+ *
+ * A row that has only gone with its parent becomes a second root of that delete, and so takes its own children with it.
+ */
 export function editsOfPurge(source: DeleteSource, key: Path, force: boolean): Edit[] {
   const kind = force ? 'erasing' : 'final';
-  const due = (coverIn(source, key)?.deletions ?? []).filter(
-    (each) => each.parent === undefined && each.kind !== kind && each.kind !== 'erasing',
-  );
-  const edits = due.flatMap((each) => changeState(key, each, kind));
+  const roots = (coverIn(source, key)?.deletions ?? []).filter(({ parent }) => parent === undefined);
+  const inherited = deletionsHiding(source, key).filter(({ id }) => !roots.some((each) => each.id === id));
+  const own = roots.filter((each) => each.kind !== kind && each.kind !== 'erasing');
+  const due = [...own, ...inherited];
+  // If the delete is refused, the row is shown again, and must not be erased.
+  const dependsOn = due.flatMap(({ entries }) => entries.map(({ actor, n }) => ({ actor, n })));
+  const edits: Edit[] = [
+    ...own.flatMap((each) => changeState(key, each, kind)),
+    ...inherited.flatMap((each) => addMark(key, { ...each, kind, parent: undefined, reference: undefined })),
+  ].map((edit) => ({ ...edit, dependsOn }));
   // A follower tab cannot forward the erasure of a counter.
   for (const edit of due.length === 0 ? [] : erasuresOf(source, new Cover(key, due)))
     if (typeOf(edit.path) !== 'counter' && edits.push(edit) > ERASED_MAX) break;

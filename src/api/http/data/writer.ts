@@ -386,8 +386,7 @@ export class Writer {
     const { host } = this;
     const deletions = deletionsHiding(host, keyPrefix(key));
     const isOld = this.#isInOldTrash(key);
-    // A row that has gone with its parent returns only with that.
-    if (!isOld && (existsAt(host, key) || deletions.some(({ parent }) => parent !== undefined))) return;
+    if (!isOld && existsAt(host, key)) return;
     if (!(isOld ? isRestorableAt(host, key) : areRestorable(deletions))) throw notInTrash(...splitRowKey(key));
     // Members restore the children that the caller may not write.
     const edits = editsOfRestore(deleteSourceOf(host), keyPrefix(key), deletions).filter(({ path }) =>

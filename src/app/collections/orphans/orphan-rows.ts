@@ -37,6 +37,7 @@ import { HIDDEN_REASON, isOrphanReason, ORPHAN_REASON } from '../relations/relat
 import { recordsUnder } from './row-records.ts';
 import type { Table } from '../reading/table.ts';
 import type { ReplicaReader } from '../../../api/access/replica.ts';
+import { stocksOf } from './row-copy.ts';
 
 /** The most events of this replica that `search` looks up in one turn of the event loop. */
 const TURN_DOTS = 2_000;
@@ -95,7 +96,7 @@ export class OrphanRows implements OrphanFinder {
     const inserted = lost.filter((reference) => ids.some((each) => this.#cameWith(winnerOf(reference), each)));
     if (inserted.length === lost.length) {
       const entry = winnerOf(lost[0]!);
-      const records = (): ReturnType<Orphan['records']> => recordsUnder(table, map);
+      const records = (): ReturnType<Orphan['records']> => [...recordsUnder(table, map), ...stocksOf(table, map)];
       return { name: idOf(entry.time, entry), reason: ORPHAN_REASON, records, removal: () => this.#removal(id, lost) };
     }
     // An undo enters nothing new, but it can move a row.

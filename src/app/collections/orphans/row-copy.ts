@@ -96,7 +96,7 @@ function childrenOf({ table: { definition, hub }, id }: Row, partsOf: PartsOf): 
 /**
  * Returns the row's stocks that are not empty. Each is copied as one addition of its whole amount, not as its ledger.
  */
-function stocksOf({ definition, hub }: Table, map: Path): RefusedRecord[] {
+export function stocksOf({ definition, hub }: Table, map: Path): RefusedRecord[] {
   return [...definition.columns.values()].flatMap(({ type, storedName }) => {
     const stock = map + suffixOf(storedName, 'stock');
     const amount = type === 'stock' ? Number(new Ledger(hub.source, stock).amount) : 0;

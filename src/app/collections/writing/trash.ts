@@ -58,8 +58,7 @@ export function restoreFromTrash(host: SpaceAccess, parts: Parts, id: string): W
   const isOld = isMarked(table, id);
   if (isOld && !isRestorableAt(parentsOf(hub).records, `${definition.name}/${id}`))
     throw notInTrash(definition.name, id);
-  // A row that has gone with its parent returns only with that.
-  if (!isOld && (table.exists(id) || deletions.some(({ parent }) => parent !== undefined))) return host.write([]);
+  if (!isOld && table.exists(id)) return host.write([]);
   if (!isOld && !areRestorable(deletions)) throw notInTrash(definition.name, id);
   const write = restoreRow(host, parts, id, deletions);
   titles.keep(id);

@@ -55,12 +55,16 @@ export function withTrash(
   return { before: covered(before, true), after: covered(withChanges(before, changes), true) };
 }
 
+const NO_MARKING: Marking = { hasMetRestore: false, actions: [], follows: [], isTooLate: false, undone: [] };
+
 export class BatchMarks implements DeletesView {
   readonly before: CoveredRecords & RecordSource;
   readonly after: CoveredRecords & RecordSource;
   readonly withTrash: DeletesView['withTrash'];
   readonly #changes: readonly Change[];
   readonly #byKey = new Map<Path, Change[]>();
+  /** The answers of `#isBelowMove` for the children of a key, by the delete's id and that key. A tree may be deep. */
+  readonly #moved = new Map<string, boolean>();
 
   /** The `earlier` changes count as stored. */
   constructor(records: RecordSource, earlier: readonly Change[], changes: readonly Change[]) {
@@ -109,6 +113,8 @@ export class BatchMarks implements DeletesView {
     return [...this.#byKey].flatMap(([key, changes]) => {
       const [before, after] = [this.before.coverAt(key), this.after.coverAt(key)];
       if (before === undefined && after === undefined && !this.#hasMarkChange(key)) return changes;
+      if (changes.every(({ path }) => isMarkPath(path)) && this.#isBelowMove(key))
+        return changes.map((change) => ({ ...change, marking: NO_MARKING }));
       const marking = this.#markingOf(key, before, after);
       const marks = changes.filter(({ path }) => isMarkPath(path)).map((change) => ({ ...change, marking }));
       const isPurge = marking.actions.includes('erase');
@@ -133,6 +139,33 @@ export class BatchMarks implements DeletesView {
         ),
       ];
     });
+  }
+
+  /**
+   * Whether the batch only gives the key a mark under a row that has been moved out. The member removes that mark before it
+   * commits (purger.ts), so no rule is asked.
+   */
+  #isBelowMove(key: Path): boolean {
+    const [added, ...others] = newIn(this.after.coverAt(key), this.before.coverAt(key));
+    const isOnlyAdded = this.#byKey
+      .get(key)!
+      .every((each) => except(each.before, each.after).length === 0 && each.added.length === 1);
+    if (added === undefined || others.length > 0 || !isOnlyAdded) return false;
+    const line = new Set<string>();
+    let answer: boolean | undefined;
+    for (let mark: Deletion | undefined = added; answer === undefined; ) {
+      const parent: Path | undefined = mark?.kind === 'open' ? mark.parent : undefined;
+      const name = `${added.id} ${parent}`;
+      if (parent === undefined || line.has(name)) answer = false;
+      else {
+        const cover = this.after.coverAt(parent);
+        mark = cover?.deletions.find(({ id }) => id === added.id);
+        answer = mark === undefined ? cover?.voided.some(({ id }) => id === added.id) === true : this.#moved.get(name);
+        line.add(name);
+      }
+    }
+    for (const name of line) this.#moved.set(name, answer);
+    return answer;
   }
 
   #isRow(key: Path): boolean {

@@ -3,10 +3,10 @@ import { describe, expect, test } from 'vitest';
 import { refusedActions } from '../../../../src/app/accounts/index.ts';
 import { collection, defineCollection, ref, rowRules, set, stock } from '../../../../src/app/collections/index.ts';
 import { undoHistory } from '../../../../src/app/live/index.ts';
-import {  generateKey, issueToken,  type Store } from '../../../../src/index.ts';
+import { generateKey, issueToken, type Store } from '../../../../src/index.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { openProxied } from '../../../support/features/files.ts';
-import { afterEachTidy, openStore,  until } from '../../../support/stores.ts';
+import { afterEachTidy, openStore, until } from '../../../support/stores.ts';
 
 afterEachTidy();
 
@@ -23,7 +23,10 @@ async function openBoard(hasRules: boolean) {
     tags: set<string>(),
     left: stock(),
   });
+  const comments = defineCollection('comments', { task: ref(tasks, { onDelete: 'cascade' }), text: '' });
   const rules = [
+    // Nobody may delete a comment by itself.
+    rowRules(comments, { insert: yes }),
     rowRules(projects, { insert: yes, update: yes, delete: yes }),
     rowRules(tasks, {
       insert: ({ user, after }) => after.author === user || 'Not your name.',
@@ -36,7 +39,8 @@ async function openBoard(hasRules: boolean) {
     store,
     projects: collection(store, projects),
     tasks: collection(store, tasks),
-    refused: refusedActions(store, [projects, tasks]),
+    comments: collection(store, comments),
+    refused: refusedActions(store, [projects, tasks, comments]),
   });
   const openDevice = async (user: string, url: string) => {
     const token = issueToken(key, { user, write: [''] });
@@ -49,6 +53,7 @@ async function openBoard(hasRules: boolean) {
   await member.batch(() => {
     for (const id of ['old', 'new']) server.projects.insert({ id });
     server.tasks.insert({ id: 't', project: 'old', author: 'bob', tags: ['urgent'], left: 5 });
+    server.comments.insert({ id: 'c', task: 't', text: 'Hi' });
   });
   const [ann, bob] = [await openDevice('ann', proxy.url), await openDevice('bob', `ws://127.0.0.1:${member.port}`)];
   const sync = async (): Promise<void> => {
@@ -73,8 +78,34 @@ describe.each([false, true])('with rules: %s', (hasRules) => {
       await bob.tasks.update('t', { project: 'new' });
       await ann.projects.delete('old');
     });
-    for (const { projects, tasks } of [server, ann, bob])
-      await eventually(() => expect([projects.get('old'), tasks.get('t')?.project]).toEqual([undefined, 'new']));
+    for (const { projects, tasks, comments, refused } of [server, ann, bob])
+      await eventually(() => {
+        expect([projects.get('old'), tasks.get('t')?.project]).toEqual([undefined, 'new']);
+        expect([comments.get('c')?.text, refused.get()]).toEqual(['Hi', []]);
+      });
+  });
+
+  test('a new row under a deleted parent is listed with its stock', async () => {
+    const { ann, bob, whileAnnIsOffline } = await openBoard(hasRules);
+    await whileAnnIsOffline(async () => {
+      await ann.tasks.insert({ id: 'n', project: 'new', author: 'ann', left: 4 });
+      await bob.projects.delete('new');
+    });
+    await eventually(() => expect(ann.refused.get()).toMatchObject([{ rows: [{ id: 'n', values: { left: 4 } }] }]));
+  });
+
+  test('a row that has gone with its parent cannot be restored, but can be purged', async () => {
+    const { server, ann, bob, sync } = await openBoard(hasRules);
+    await ann.projects.delete('old');
+    expect(() => ann.tasks.restore('t')).toThrow(expect.objectContaining({ code: 'NotFound' }));
+    await ann.tasks.purge('t');
+    await ann.projects.restore('old');
+    await sync();
+    for (const { projects, tasks, comments, refused } of [server, ann, bob])
+      await eventually(() => {
+        expect([projects.get('old')?.id, tasks.get('t'), tasks.trashed.get()]).toEqual(['old', undefined, []]);
+        expect([comments.problems.get(), refused.get()]).toEqual([[], []]);
+      });
   });
 
   test("a member's edit is listed there, and returns with its row", async () => {
@@ -114,4 +145,15 @@ describe.each([false, true])('with rules: %s', (hasRules) => {
       ]),
     );
   });
+});
+
+test('a purge is refused with its delete', async () => {
+  const { server, ann, bob, whileAnnIsOffline } = await openBoard(true);
+  await whileAnnIsOffline(async () => {
+    await ann.tasks.update('t', { project: 'new', title: 'spam' });
+    await ann.projects.delete('old');
+    await ann.projects.purge('old');
+  });
+  for (const { projects, tasks } of [server, ann, bob])
+    await eventually(() => expect([projects.get('old')?.id, tasks.get('t')?.project]).toEqual(['old', 'old']));
 });

@@ -199,7 +199,10 @@ describe.each(['with', 'without'])('in one store, %s its indexes', (how) => {
     const { projects, tasks } = await open();
     await tasks.delete('t0');
     await projects.delete('p');
-    expect([codeThrown(() => tasks.restore('t0')), (await tasks.restore('t1')).dots]).toEqual(['InvalidRow', []]);
+    expect([codeThrown(() => tasks.restore('t0')), codeThrown(() => tasks.restore('t1'))]).toEqual([
+      'InvalidRow',
+      'NotFound',
+    ]);
   });
 
   test('a purge erases the row with its documents, and with force also its children and their files', async () => {
