@@ -356,11 +356,16 @@ export class Purger {
   /** Purges the oldest deletes under these prefixes by force, until `isEnough` returns true. Returns false if there are none. */
   makeRoom(prefixes: readonly Path[], isEnough: () => boolean): boolean {
     const name = prefixes.join(' ');
-    if (this.#tasks.has(name) || this.#tasks.has('all') || this.#changed.size > 0) return true;
-    const isUnder = (key: Path): boolean => prefixes.some((prefix) => key.startsWith(prefix));
-    const roots = [...this.#roots.values()].flatMap((each) => [...each].filter(([key]) => isUnder(key)));
-    if (roots.length > 0) this.#begin(name, () => this.#force(roots, isEnough));
-    return roots.length > 0;
+    if (this.#tasks.has(name)) return true;
+    // Keys that await a visit may be roots too. The task lists the roots at its first step, which follows the changed keys.
+    const mayHaveAny = this.#tasks.has('all') || this.#changed.size > 0 || !this.#rootsUnder(prefixes).next().done;
+    if (mayHaveAny) this.#begin(name, () => this.#force(this.#rootsUnder(prefixes), isEnough));
+    return mayHaveAny;
+  }
+
+  *#rootsUnder(prefixes: readonly Path[]): Generator<readonly [Path, Root], void> {
+    for (const roots of this.#roots.values())
+      for (const root of roots) if (prefixes.some((prefix) => root[0].startsWith(prefix))) yield root;
   }
 
   *#force(roots: Iterable<readonly [Path, Root]>, isEnough: () => boolean): Work {
