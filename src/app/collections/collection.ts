@@ -66,7 +66,7 @@ import type { Problem, TrashedRow } from './reading/rows.ts';
 import type { Table } from './reading/table.ts';
 import { warnOfUndefined } from './queries/undefined-filter.ts';
 import { type Duplicate, claimantsOf, liveDuplicates } from './relations/unique.ts';
-import { overLeftovers } from '../../../crdts/rows/leftovers.ts';
+import { deletionsKeeping, overLeftovers } from '../../../crdts/rows/leftovers.ts';
 import { unclaimedIn } from '../local/unclaimed.ts';
 import { accessOf, type SpaceAccess } from '../../api/access/contract.ts';
 import {
@@ -334,7 +334,9 @@ export class Collection<F extends Fields> extends Opaque {
     // The view may still show a row that is deleted in the store.
     const mayExist = removals.length > 0 || (mayBeUsed && this.#table.exists(id));
     if (mayExist) checkIdIsFree(this.#table, id);
-    if (mayExist && this.#table.current(id) !== undefined) throw rowExists(definition.name, id);
+    // A map without an id is kept too, unless its fields were written to a deleted row.
+    const isKept = (): boolean => this.#table.exists(id) || deletionsKeeping(this.#host, map).length === 0;
+    if (mayExist && this.#table.current(id) !== undefined && isKept()) throw rowExists(definition.name, id);
     checkEdits(this.#parts, 'insert', id, fields);
     keepTitles(this.#parts, id, fields);
     if (definition.isOrdered || after !== undefined)

@@ -417,6 +417,15 @@ test('the trash of a directory is listed without a running node', async () => {
   expect(await collection(client, projects).trashed()).toMatchObject([{ row: { name: 'Garden' } }]);
 });
 
+test("a plain write to a deleted row's key does not take its id", async () => {
+  const { store, client } = await memberWith('a push');
+  const rows = collection(client, tasks);
+  await rows.delete('a');
+  await store.map('tasks/a').set('title', 'Late');
+  await rows.insert({ id: 'a', project: 'b' });
+  expect(await rows.get('a')).toEqual({ id: 'a', title: '', project: 'b' });
+});
+
 test('a row in the trash of 0.6.0 is listed, restored and purged', async () => {
   const { store, client } = await memberWith('a push');
   for (const id of ['a', 'b']) await store.map(`tasks/${id}`).set('~trashed', Date.now());

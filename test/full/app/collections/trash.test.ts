@@ -350,6 +350,16 @@ test('a delete removes a map without id that is listed as a problem', async () =
   expect([rows.problems.get(), storedKeys(store)]).toEqual([[], []]);
 });
 
+test("a plain write to a deleted row's key does not take its id", async () => {
+  const store = await openStore();
+  const rows = collection(store, defineCollection('rows', { name: '', note: '' }));
+  await rows.insert({ id: 'a', name: 'Tea' });
+  await rows.delete('a');
+  await store.map('rows/a').set('note', 'Late');
+  await rows.insert({ id: 'a', name: 'Rice' });
+  expect([rows.get('a'), rows.problems.get()]).toEqual([{ id: 'a', name: 'Rice', note: '' }, []]);
+});
+
 test('the later slices of a large delete are written although the store is overloaded', async () => {
   const store = await openStore();
   await fill(store, 1_100);

@@ -40,7 +40,7 @@ import { checkKey } from '../../server/callers.ts';
 import { hasStock } from '../stocks.ts';
 import { VALUE } from '../values.ts';
 import { batchingHostAt } from '../store-host.ts';
-import { overLeftovers } from '../../../../../crdts/rows/leftovers.ts';
+import { deletionsKeeping, overLeftovers } from '../../../../../crdts/rows/leftovers.ts';
 import { unclaimedIn } from '../../../../core/replica/outcomes/lost-rows.ts';
 import { randomNumber } from '../../../../platform/system/row-ids.ts';
 
@@ -168,8 +168,11 @@ export function editsOf(places: ApiPlaces, host: Host<Writes>, request: RowWrite
   const [firstRecord] = host.scan(map, endOfPrefix(map));
   if (!hasId && firstRecord === undefined) return inserted;
   const reservation = reservationOf(host, `${collection}/${id}`, request.hasTrash !== false);
-  // A map without an id is kept too, unless it has only what a write to a deleted row leaves behind.
-  const isOtherMap = (): boolean => !REMAINS_SUFFIXES.some((each) => has(map + each)) && hasDataBesideStocks(host, map);
+  // A map without an id is kept too, unless it has only what a write to a deleted row leaves behind, or that row is stored.
+  const isOtherMap = (): boolean =>
+    !REMAINS_SUFFIXES.some((each) => has(map + each)) &&
+    hasDataBesideStocks(host, map) &&
+    deletionsKeeping(host, map).length === 0;
   if (reservation !== undefined || hasId || isOtherMap())
     return [new Refusal(map + ID_SUFFIX, rowExists(collection, id, reservation))];
   return overLeftovers(host, map, inserted, unclaimedIn(host, map));
