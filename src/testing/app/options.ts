@@ -183,6 +183,8 @@ function refuse(isWrong: boolean, text: string): void {
 export function checkApp(options: AppTestOptions): App {
   const current = checkVersion(options, 'testApp', OPTIONS);
   const { previous, rules, setup, invariant, space, replay, hasUndo = false, steps = 40 } = options;
+  // The default rights of the users name the space.
+  if (space !== undefined) explain('`space` is invalid.', () => checkSpaceName(space));
   const users = usersOf(options);
   const isOnMembers = options.scenario === 'members';
   const { members = isOnMembers ? users.size : 1 } = options;
@@ -199,11 +201,12 @@ export function checkApp(options: AppTestOptions): App {
   checkInteger('seed', seed, 0, 2 ** 52);
   refuse(typeof hasUndo !== 'boolean', '`hasUndo` must be true or false.');
   explain('`rules` is invalid.', () => splitRules({ validate: rules }));
-  if (space !== undefined) explain('`space` is invalid.', () => checkSpaceName(space));
   if (replay !== undefined) {
     refuse(options.seed === undefined || runs !== 1, '`replay` needs the `seed` of the failure, and runs only once.');
     refuse(!Array.isArray(replay), '`replay` must be a list of step numbers.');
-    for (const number of replay) checkInteger('replay', number, 1, steps);
+    // The mistakes are further steps, one for each user.
+    const last = steps + (options.scenario === 'mistake' ? users.size : 0);
+    for (const number of replay) checkInteger('replay', number, 1, last);
   }
   const spaces = spacesOf(options, users);
   return {
