@@ -66,6 +66,10 @@ export function checkSaving(user: string, store: Store | Space, { collections }:
   return count;
 }
 
+/** Whether the issue says that another row has a unique value. */
+export const isTakenIssue = ({ message }: Problem['issues'][number]): boolean =>
+  / has (this value|the same )/.test(message);
+
 /** Inserts each row of the trash again, in a batch that is abandoned. Only a shown row may have its unique values. */
 export function checkFree(user: string, store: Store | Space, { collections }: Version): void {
   for (const definition of Object.values(collections)) {
@@ -85,10 +89,7 @@ export function checkFree(user: string, store: Store | Space, { collections }: V
       } catch (error) {
         // A shown value need not be a valid input, and the user need not have the right to insert.
         const issues = hasCode(error, ['InvalidRow']) ? (error.facts['issues'] as Problem['issues']) : [];
-        if (
-          hasCode(error, ['RowExists']) ||
-          issues.some(({ field, message }) => free.includes(field) && / has (this value|the same )/.test(message))
-        )
+        if (hasCode(error, ['RowExists']) || issues.some((issue) => free.includes(issue.field) && isTakenIssue(issue)))
           throw violation(
             12,
             `On the device of ${user}, the deleted ${definition.name}/${row.id} blocks an insert: ${String(error)}`,

@@ -12,6 +12,7 @@
  * that changes only files must revert a change of each that is later than every certain step.
  *
  * A step is given up once the rules have refused two of its undos. No undo moves a row back under a missing parent.
+ * A step is *blocked* if a row that it has deleted cannot return. Its undo throws `InvalidRow`, and must drop it.
  *
  * The ledger of a stock only grows, so an undo reverts a take by an addition. It must change each stock by the opposite
  * of its step. Elsewhere in this file, the *ledger* is the list of all batches (ledger.ts). laws.ts lists the laws.
@@ -20,10 +21,12 @@ import type { Clock } from '../../../crdts/causality/clock.ts';
 import { type Path, typeOf } from '../../../crdts/encoding/path.ts';
 import { storedOf } from '../../../crdts/deletes/cover.ts';
 import { isMarkPath } from '../../../crdts/deletes/mark-path.ts';
+import { hasCode } from '../../../crdts/errors/error.ts';
 import { isLedgerPath, stockRecordAt } from '../../../crdts/stocks/stock-path.ts';
 import { counterValue } from '../../../crdts/types/counter.ts';
 import { decodeValue, encodeValue } from '../../../crdts/types/register.ts';
 import type { Reference } from '../../app/collections/schema/definition.ts';
+import type { Issue } from '../../app/collections/schema/validation.ts';
 import { hostOf } from '../../../crdts/handles/host-owner.ts';
 import { sourceOf } from '../../app/live/source.ts';
 import { type FileChange, UndoFiles } from '../../app/live/undo/files.ts';
@@ -44,6 +47,7 @@ import {
   type Write,
 } from './ledger.ts';
 import type { Version } from './options.ts';
+import { isTakenIssue } from './rows.ts';
 import { cascadingOf, pathOfField, rowAt, type RowName, rowNamed, StoredRows } from './stored-rows.ts';
 import { isCounter, isDocument, nameOf, NOTHING, shown, stockChangeOf, textOfBody, textOfSum } from './values.ts';
 
@@ -73,9 +77,9 @@ interface Undone {
   /**
    * With `certain`, the call has reverted the latest certain step, and with `later` an open step that came after it.
    * With `file`, it has changed only files. With `open`, no step was certain, and with `no`, no step was left. Only
-   * with `open` may the call either write or do nothing.
+   * with `open` may the call either write or do nothing. With `blocked`, it has thrown and dropped a step.
    */
-  readonly kind: 'certain' | 'open' | 'later' | 'file' | 'no';
+  readonly kind: 'certain' | 'open' | 'later' | 'file' | 'no' | 'blocked';
   /** The keys of the files that the undo has changed. */
   readonly fileKeys: readonly string[];
 }
@@ -165,7 +169,15 @@ export class UndoCheck {
     const expectations = new Map(steps.map((step) => [step, this.#expectation(step)]));
     const count = this.#ledger.batches.length;
     const inForce = [...this.#fileSteps].filter(([change]) => this.#isInForce(change));
-    const write = this.#history[verb]();
+    const certain = steps.findLast((step) => expectations.get(step) !== undefined);
+    let write: ReturnType<UndoHistory[Verb]>;
+    try {
+      write = this.#history[verb]();
+    } catch (error) {
+      // The call must not have passed a certain step.
+      if (!this.#dropBlocked(certain === undefined ? steps : steps.slice(steps.indexOf(certain)), error)) throw error;
+      return { batch: undefined, kind: 'blocked', fileKeys: [] };
+    }
     write?.catch(() => {});
     const batch = this.#ledger.batches[count];
     if (batch !== undefined) this.#own.add(batch);
@@ -174,7 +186,6 @@ export class UndoCheck {
     const fileKeys = reverted.map(([{ key }]) => key);
     if (verb === 'undo' && reverted.length > 0)
       this.#undoneFiles.push({ changes: reverted.map(([change]) => change), at: this.#steps.length });
-    const certain = steps.findLast((step) => expectations.get(step) !== undefined);
     const above = certain === undefined ? steps : steps.slice(steps.indexOf(certain) + 1);
     const redone = verb === 'redo' && write !== undefined ? this.#redoneFiles(batch, certain) : undefined;
     if (redone !== undefined) return { batch, kind: 'file', fileKeys: redone };
@@ -221,6 +232,36 @@ export class UndoCheck {
     }
     if (certain !== undefined) return { batch, kind: open === undefined ? 'certain' : 'later', fileKeys };
     return { batch, kind: steps.length === 0 ? 'no' : 'open', fileKeys };
+  }
+
+  /** Returns false if none of the steps explains the error. */
+  #dropBlocked(steps: readonly Step[], error: unknown): boolean {
+    if (!hasCode(error, ['InvalidRow'])) return false;
+    const issues = error.facts['issues'] as readonly Issue[];
+    const [first, ...others] = steps.filter((step) =>
+      step.batch.writes.some(({ key, marks }) => {
+        const row = marks.length > 0 ? rowAt(this.#version, key) : undefined;
+        if (row === undefined || row.definition.name !== error.facts['collection']) return false;
+        return issues.every((issue) => isTakenIssue(issue) || this.#lacksParent(step, row, issue));
+      }),
+    );
+    if (first === undefined) return false;
+    // With several, the error does not say which one was dropped.
+    if (others.length === 0) first.isGone = true;
+    const reached = steps.slice(steps.indexOf(first));
+    for (const step of reached) step.isOpen = true;
+    this.#openBeside(reached.flatMap(({ changes }) => changes));
+    return true;
+  }
+
+  /** Whether the issue names a parent that is missing, or that goes with the undo of the step. */
+  #lacksParent({ batch }: Step, row: RowName, { field, message }: Issue): boolean {
+    const reference = cascadingOf(row).find(({ column }) => column.name === field);
+    const [, id] = /^there is no row with the id (.+)$/s.exec(message) ?? [];
+    if (reference === undefined || id === undefined) return false;
+    const [rows, parent] = [StoredRows.of(this.#store), rowNamed(reference.parent, id)];
+    const isReverted = ({ key }: RowName): boolean => batch.writes.some((write) => write.key === key && isOfRow(write));
+    return rows.isMissing(parent) || rows.lineOf(parent).some(isReverted);
   }
 
   /** Returns the keys of the files if the redo is that of an undo of files which came after `certain`. */

@@ -43,6 +43,9 @@ export interface View {
   readonly history: UndoHistory | undefined;
 }
 
+/** An undo cannot wait for a share, and a deleted row may be unable to return. Law 4 checks the reason (../undo.ts). */
+const EXPECTED_OF_UNDOS = [...EXPECTED_OF_ACTIONS, 'ShareTooSmall', 'InvalidRow'] as const;
+
 export const whereOf = (space: string | undefined): string => (space === undefined ? '' : ` in ${space}`);
 
 export class Leaf {
@@ -217,8 +220,7 @@ export class Leaf {
       try {
         await action({ ...context, random });
       } catch (error) {
-        // An undo cannot wait for a share.
-        if (hasCode(error, verb === 'act' ? EXPECTED_OF_ACTIONS : [...EXPECTED_OF_ACTIONS, 'ShareTooSmall']))
+        if (hasCode(error, verb === 'act' ? EXPECTED_OF_ACTIONS : EXPECTED_OF_UNDOS))
           this.#stage.note(`${name} of ${this.user} fails with ${error.code}`, `errors ${error.code}`);
         else process.scheduler.fail(thrownBy(`The action \`${name}\` of ${this.user}`, error));
       }
