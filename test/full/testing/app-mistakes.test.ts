@@ -36,6 +36,21 @@ test('it holds although an earlier edit of the row is refused', { timeout }, asy
   expect((await editing(true)).counts['deletes undone']).toBeGreaterThan(0);
 });
 
+test("it holds although a rule refuses the delete of another user's row", { timeout }, async () => {
+  const todos = defineCollection('todos', { author: '' });
+  const { counts } = await testApp({
+    scenario,
+    collections: { todos },
+    rules: rowRules(todos, { insert: yes, delete: ({ user, before }) => before.author === user || 'It is not yours.' }),
+    users: { ann: {}, bob: {} },
+    actions: { add: ({ collections, user }) => collections.todos.insert({ author: user }) },
+    seed: 1,
+    steps: 12,
+    replay: [5, 14],
+  });
+  expect(counts['deletes undone']).toBeGreaterThan(0);
+});
+
 test('it fails if a rule refuses the undo, and prints the story', { timeout }, async () => {
   await expect(editing(false)).rejects.toMatchObject({
     facts: { violation: 'Law16' },

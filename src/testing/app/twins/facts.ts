@@ -64,10 +64,17 @@ export async function stocksOf(data: Store | Space, prefixes: readonly string[],
 }
 
 /** Names a refusal by its content. Its id has a time, and an actor that a device may take only after its return. */
-export function nameOfRefusal(user: string, space: string | undefined, item: RefusedWrite): string {
-  const { key, fields, value, reason } = item;
+export const nameOfRefusal = (user: string, space: string | undefined, item: RefusedWrite): string =>
+  `${startOfRefusal(user, space, item)} (${printed(item.reason)})`;
+
+/** The name without the reason. */
+export function startOfRefusal(
+  user: string,
+  space: string | undefined,
+  { key, fields, value }: Pick<RefusedWrite, 'key' | 'fields' | 'value'>,
+): string {
   const write = `${[key, ...fields].join('.')} = ${printed(value).slice(0, VALUE_CHARS_MAX)}${whereOf(space)}`;
-  return `the refusal of ${write} that ${user} sees (${printed(reason)})`;
+  return `the refusal of ${write} that ${user} sees`;
 }
 
 export const differing = (a: Facts, b: Facts): string[] =>

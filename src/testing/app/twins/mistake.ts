@@ -4,18 +4,18 @@
  * The undo is a restore, which beats an earlier delete and is listed as unsaved after a purge. Both are intended. So the user leaves alone
  * the rows that another replica has deleted or restored meanwhile, by themselves or with a parent.
  */
-import { MARK_SUFFIX } from '../../../../crdts/deletes/mark-path.ts';
-import { keyPrefix, type Path, typed } from '../../../../crdts/encoding/path.ts';
+import { MARK, MARK_SUFFIX } from '../../../../crdts/deletes/mark-path.ts';
+import { keyPrefix, nameAt, type Path, typed } from '../../../../crdts/encoding/path.ts';
 import { hasCode } from '../../../../crdts/errors/error.ts';
 import { type Entry, ofKind } from '../../../../crdts/records/record.ts';
 import { EDITED, ID_SUFFIX, TRASHED, TRASHED_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
 import { collection } from '../../../app/collections/collection.ts';
 import type { Definition } from '../../../app/collections/schema/definition.ts';
-import { DEPENDS_ON_REFUSED } from '../../../core/replica/rules/validation/evaluator.ts';
+import { sourceOf } from '../../../app/live/source.ts';
 import { Random } from '../../kit/random.ts';
 import { EXPECTED_OF_ACTIONS } from '../device.ts';
 import { engineOf } from '../ledger.ts';
-import type { Facts } from './facts.ts';
+import { type Facts, startOfRefusal } from './facts.ts';
 import { type Leaf, type View, whereOf } from './leaf.ts';
 import type { Stage } from './stage.ts';
 import { isUnder } from './story.ts';
@@ -23,14 +23,19 @@ import { isUnder } from './story.ts';
 /** The share of a device's rows that its user deletes. */
 const DELETE_CHANCE = 0.5;
 
-export function makeMistakes(stage: Stage, leaf: Leaf, leaves: readonly Leaf[], seed: number): void {
+/** Returns how the names of the facts begin that the refusals of these deletes would give (facts.ts). */
+export function makeMistakes(stage: Stage, leaf: Leaf, leaves: readonly Leaf[], seed: number): string[] {
   const random = Random.of(seed);
-  if (leaf.views.length === 0) return;
+  if (leaf.views.length === 0) return [];
   const view = random.pick(leaf.views);
   const others = leaves.flatMap((each) =>
     each === leaf ? [] : each.views.filter(({ space }) => space === view.space),
   );
   const writable = leaf.role.access.get(view.space)?.write ?? [];
+  const keys = new Set<string>();
+  const stop = sourceOf(view.data).onWrite((touched) => {
+    for (const path of touched.keys()) keys.add(nameAt(path, 0));
+  });
   for (const rows of Object.values(view.collections)) {
     const { definition } = rows;
     for (const { id } of view.process.run(() => rows.query().get())) {
@@ -47,6 +52,11 @@ export function makeMistakes(stage: Stage, leaf: Leaf, leaves: readonly Leaf[], 
       });
     }
   }
+  stop();
+  // The undo removes the marks, and is refused with its delete.
+  return [...keys].flatMap((key) =>
+    [[], [MARK]].map((fields) => startOfRefusal(leaf.user, view.space, { key, fields, value: undefined })),
+  );
 }
 
 /** True if `other` knows of a delete or restore that `own` lacks. */
@@ -62,15 +72,15 @@ function hasDeleted(other: View, own: View, definition: Definition, id: string):
 }
 
 /**
- * A restore leaves these fields behind, and rules may refuse them. A delete is also refused, and listed, together with an earlier
- * move out of its row (../moves.ts). The shown rows tell whether a row is deleted.
+ * A restore leaves these fields behind, and rules may refuse them. They may also refuse a mistaken delete, such as that of another
+ * user's row. `refusals` are the results of `makeMistakes`. The shown rows tell whether a row is deleted.
  */
-export const withoutMarks = (facts: Facts): Facts =>
+export const withoutMarks = (facts: Facts, refusals: readonly string[]): Facts =>
   new Map(
     [...facts].filter(
-      ([name]) => !name.includes(`.${TRASHED}`) && !name.includes(`.${EDITED}`) && !isDependentDelete(name),
+      ([name]) =>
+        !name.includes(`.${TRASHED}`) &&
+        !name.includes(`.${EDITED}`) &&
+        !refusals.some((each) => name.startsWith(each)),
     ),
   );
-
-const isDependentDelete = (name: string): boolean =>
-  /^the refusal of [^ .]+(\.~d)? = undefined/.test(name) && name.includes(DEPENDS_ON_REFUSED);

@@ -21,6 +21,8 @@ import { isUnder, type Phase, type Return, spacesOf, type TwinStep } from './sto
 export interface Outcome {
   /** What the members and devices held during the outage. */
   readonly before: Facts;
+  /** The results of `makeMistakes`. */
+  readonly mistakes: readonly string[];
   readonly end: Facts;
   /** The names in `end` of the refusals that the order of the returns may have decided. */
   readonly doubtful: ReadonlySet<string>;
@@ -38,6 +40,7 @@ const DOWN_MS = 300;
 
 export class Run {
   readonly #stage: Stage;
+  readonly #mistakes: string[] = [];
   readonly #way: Way;
   readonly #members: Members;
   readonly #leaves: readonly Leaf[];
@@ -97,10 +100,10 @@ export class Run {
     await stage.limited(`The ${this.#way}`, () => this.#members.comeBack(this.#way));
     await take('return');
     stage.step.label = 'end';
-    return { before, ...(await stage.limited('The end', () => this.#end())) };
+    return { before, mistakes: this.#mistakes, ...(await stage.limited('The end', () => this.#end())) };
   }
 
-  async #end(): Promise<Omit<Outcome, 'before'>> {
+  async #end(): Promise<Pick<Outcome, 'doubtful' | 'end'>> {
     for (const leaf of this.#leaves) if (!leaf.line.isUp) await this.#return(leaf);
     for (const { line } of this.#leaves) line.speed = FAST;
     if (!this.#isAtRest) await this.#settle('returning');
@@ -182,7 +185,7 @@ export class Run {
         await leaf.openSpaces();
         break;
       case 'mistake':
-        makeMistakes(stage, leaf, this.#leaves, step.seed);
+        this.#mistakes.push(...makeMistakes(stage, leaf, this.#leaves, step.seed));
         break;
       case 'return':
         await this.#return(leaf, step);

@@ -17,7 +17,7 @@ import { SimulationFailure } from '../../kit/failure.ts';
 import { violation } from '../laws.ts';
 import type { App } from '../options.ts';
 import type { PageCode } from '../world.ts';
-import { differenceOf, differing } from './facts.ts';
+import { differenceOf, differing, type Facts } from './facts.ts';
 import type { Way } from './members.ts';
 import { withoutMarks } from './mistake.ts';
 import { type Outcome, Run } from './run.ts';
@@ -76,7 +76,8 @@ export class Twins {
     );
     const mistaken = await this.#play('restart', story);
     checkRepeated(plain, mistaken);
-    const difference = differenceOf(withoutMarks(mistaken.end), withoutMarks(plain.end), 'without those deletes');
+    const endOf = ({ end }: Outcome): Facts => withoutMarks(end, mistaken.mistakes);
+    const difference = differenceOf(endOf(mistaken), endOf(plain), 'without those deletes');
     if (difference !== undefined) throw violation(16, `In the end:${difference}`);
   }
 }
