@@ -94,11 +94,14 @@ export class StoredRows {
   /** The row is deleted, and a user may restore it. A row that has gone with its parent is not in the trash. */
   isInTrash({ key }: RowName): boolean {
     const read: Read = (path) => storedOf(this.#entries(path));
-    const deletions = deletionsAt(read, keyPrefix(key));
+    const deletions = deletionsAt(read, keyPrefix(key)).sort(([a], [b]) => a.atMs - b.atMs);
     const ids = ofKind(read(idPathOf(keyPrefix(key))), 'live').toSorted(byPrecedence);
     if (ids[0] === undefined || !ids.every((id) => isListed(deletions.flat(), id))) return false;
-    const hiding = deletions.filter((parts) => isListed(parts, ids[0]!)).flat();
-    return hiding.every(({ parent, kind }) => parent === undefined && (kind === 'open' || kind === 'addition'));
+    // A restore brings back the row that was deleted last. A delete also lists the rows that were deleted before it.
+    const [hiding = []] = ids
+      .map((id) => deletions.filter((parts) => isListed(parts, id)))
+      .sort((a, b) => b[0]![0].atMs - a[0]![0].atMs || a.length - b.length);
+    return hiding.flat().every(({ parent, kind }) => parent === undefined && (kind === 'open' || kind === 'addition'));
   }
 
   /** Returns the rows as they would be after a restore of this one. */

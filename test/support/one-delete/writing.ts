@@ -351,13 +351,22 @@ function deletesOf(r: Replica, key: string): Action[] {
   ];
 }
 
-/** `restore` removes the marks that cover the newest `id`, and an undo removes its own mark. */
+/** Returns the marks that cover the `id` which was deleted last. A mark also lists what was covered before, so the first one counts. */
+function marksOfLastRow(store: Store, key: string): Mark[] {
+  const marks = at(viewOf(store).marks, key);
+  const timeOf = (some: readonly Mark[]): number => some.at(-1)?.time ?? -1;
+  return at(store, key, 'id')
+    .map((id) => marks.filter((mark) => coveredBy(store, mark).includes(id)))
+    .sort((a, b) => timeOf(b) - timeOf(a) || a.length - b.length)[0]!;
+}
+
+/** `restore` removes the marks of the row that was deleted last, and an undo removes its own mark. */
 function actionsInTrash(r: Replica, key: string): Action[] {
   const marks = at(viewOf(r.store).marks, key);
   if (marks.length === 0 || isGone(r, key)) return [];
   const isOpen = (mark: Mark): boolean =>
     !mark.isFinal && (r.switches.has('restoresLate') || !has(r.closed[r.me]!, mark));
-  const last = marks.filter((mark) => coveredBy(r.store, mark).includes(at(r.store, key, 'id')[0]!));
+  const last = marksOfLastRow(r.store, key);
   const undone = marks.filter((mark) => mark.by === r.me && mark !== last[0]).map((mark) => [mark]);
   const restores = [last, ...undone]
     .filter((some) => some.every(isOpen) && viewOf(without(r.store, some)).keys.includes(key))
