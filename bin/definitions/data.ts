@@ -151,8 +151,8 @@ type and its time to live, unless you pass --string or --ttl.`,
     .action(async (key: string, value: string, options: WriteOptions) => (await write()).set(key, value, options));
 
   withW(placeCommand(program, 'del', 'Delete keys: all their types, or only the one given with --type.', TYPES, KEYS))
-    .option('--cascade', "fail if the node does not know the row's collection, or a child is read-only")
-    .addHelpText('after', '\nA row of a known collection goes to the trash, with its children, documents and files.')
+    .option('--cascade', 'fail for an unknown collection or a read-only child')
+    .addHelpText('after', '\nA row of a known collection goes to the trash, with its children, documents\nand files.')
     .addHelpText(
       'after',
       examples(

@@ -413,14 +413,14 @@ export class Collection<F extends Fields> extends Opaque {
   };
 
   /**
-   * Takes a row out of the trash, with all that went with it. Does nothing if the row is shown, or has gone with its parent. Throws
-   * `NotFound` if it was purged or never existed, `InvalidRow` if its parent is missing or a unique value is taken, and the errors of any write.
+   * Takes a row out of the trash, with all that went with it. Does nothing if the row is shown. Throws `NotFound` if it was purged, has
+   * gone with its parent or never existed, `InvalidRow` if its parent is missing or a unique value is taken, and the errors of any write.
    */
   readonly restore = (id: string): Write => restoreFromTrash(this.#host, this.#readable, id);
 
   /**
    * Erases a deleted row now, with its documents and files. Members erase its children after the grace period, or at once with
-   * `force`. It cannot be undone, and does nothing if the row is not in the trash. Throws `InvalidOption` inside a batch, and the errors of any write.
+   * `force`. It cannot be undone, and does nothing if the row is not deleted. Throws `InvalidOption` inside a batch, and the errors of any write.
    */
   readonly purge = (id: string, options?: PurgeOptions): Write =>
     purgeRows(this.#host, this.#readable, [id], forceIn(options)).at(-1) ?? this.#host.write([]);

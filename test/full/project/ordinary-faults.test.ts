@@ -10,7 +10,7 @@ import { eventually } from '../../support/eventually.ts';
 import { freePort } from '../../support/network/ports.ts';
 import { Shifts } from '../../support/replicas/shifts.ts';
 import { openMember } from '../../support/features/spaces.ts';
-import { afterEachTidy, openStore, temporaryDir,  } from '../../support/stores.ts';
+import { afterEachTidy, openStore, temporaryDir } from '../../support/stores.ts';
 
 afterEachTidy();
 
