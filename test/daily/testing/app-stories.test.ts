@@ -65,9 +65,9 @@ test("a device gets back its addition to a deleted row's stock", async () => {
 });
 
 test('a returning member without rules may check the stocks of several batches at once', async () => {
-  const story = { seed: 300_017, runs: 1, replay: [6, 7, 8, 22, 23, 24, 25, 27] };
+  const story = { seed: 300_022, runs: 1, replay: [3, 4, 9, 10, 15, 16, 17, 18] };
   const report = await testBoard({ stocks: 'deleted', hasRules: false, members: 2, faults: ['outage'] }, story);
-  expect(report).toMatchObject({ counts: { 'action relist': 2 }, excused: { F106: 1 } });
+  expect(report).toMatchObject({ counts: { 'action relist': 4 }, excused: { F106: 1 } });
 });
 
 test('a restored value outlives several refused writes, also on a member that has the tombstone of its undo', async () => {

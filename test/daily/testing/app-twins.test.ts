@@ -13,7 +13,7 @@ const { TWIN_SETTINGS } = (await bundleMutants<typeof twins, never>('test/suppor
 beforeEach(() => void vi.spyOn(console, 'warn').mockImplementation(() => {}));
 
 test.each(Object.entries(TWIN_SETTINGS))('a restore ends like a restart: %s', { timeout }, async (_, play) => {
-  // Seed 1 meets F79, which law 15 does not excuse. The next test has that story.
+  // Some seeds meet F79, which law 15 does not excuse. The next test has such a story.
   let { counts } = excuseAll(await play({ seed: SEED + 1, runs: runs(1) }));
   // A story may have written nothing after its backup.
   for (let seed = SEED + 1 + runs(1); !counts['records that the backup lacks'] && seed < SEED + runs(1) + 10; seed++)
@@ -22,13 +22,13 @@ test.each(Object.entries(TWIN_SETTINGS))('a restore ends like a restart: %s', { 
   if (isDefaultSeed) expect(counts['restores compared']).toBeGreaterThan(0);
 });
 
-test('law 15 reports the known fault F79: an offline delete misses a row that a lost member has rewritten', {
+test('law 15 reports the known fault F79: an offline delete misses a value that a lost member has rewritten', {
   timeout,
 }, async () => {
-  const story = { seed: 1, runs: 1, replay: Array.from({ length: 37 }, (_, i) => i + 1) };
+  const story = { seed: 5, runs: 1, replay: [8, 12, 25, 30, 33] };
   await expect(TWIN_SETTINGS['relations without undo'](story)).rejects.toMatchObject({
     facts: { violation: 'Law15' },
-    message: expect.stringContaining('comments/1n3dcbj9b000ee1adbas7r.author'),
+    message: expect.stringContaining("tasks/e.code is '', but nothing after a restart"),
   });
 });
 
