@@ -22,7 +22,7 @@ import { checkDelete } from './deleted-rows.ts';
 import { Disk } from './disk.ts';
 import { Forwarded } from './forwarded.ts';
 import { violation } from './laws.ts';
-import { type Batch, describe } from './ledger.ts';
+import { describe } from './ledger.ts';
 import type { MarkCheck } from './marks.ts';
 import { noteMoves } from './moves.ts';
 import type { AppDevice, Version, Collections, Definitions } from './options.ts';
@@ -37,6 +37,7 @@ import { dataOf, isDocument, nameOf, NOTHING } from './values.ts';
 import { Work } from './work.ts';
 import { throughStalls } from '../../platform/system/stalled-waits.ts';
 import { coversKey } from '../../core/cluster/prefixes.ts';
+import type { Batch } from './batch.ts';
 
 export interface CopyParts {
   readonly space: TestedSpace;

@@ -14,11 +14,12 @@ import { rightsOf } from '../../app/live/rights.ts';
 import { sourceOf } from '../../app/live/source.ts';
 import { coversKey } from '../../core/cluster/prefixes.ts';
 import { violation } from './laws.ts';
-import { type Batch, deletedBy, isEditedFlag, isRowId, type Ledger, type Write } from './ledger.ts';
+import { deletedBy, isEditedFlag, isRowId, type Ledger } from './ledger.ts';
 import type { Version } from './options.ts';
 import { idPathOf, isMain } from './stored-marks.ts';
 import { cascadingOf, rowAt, StoredRows } from './stored-rows.ts';
 import { isCounter, isDocument, nameOf, NOTHING, shown } from './values.ts';
+import type { Batch, Write } from './batch.ts';
 
 /** Call when a user has written `batch`. Whatever its deletes leave would show in the next row with that id. */
 export function checkDelete(batch: Batch, ledger: Ledger, store: WritingOwner, version: Version): void {

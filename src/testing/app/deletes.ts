@@ -7,22 +7,13 @@
  *
  * A marking cannot hide a write that its device lacked. If the product does, law 1 fails.
  */
-import type { Mark, MarkKind } from '../../../crdts/deletes/mark.ts';
+import type { Mark } from '../../../crdts/deletes/mark.ts';
 import { keyPrefixOf, type Path } from '../../../crdts/encoding/path.ts';
 import { type Entry, ofKind } from '../../../crdts/records/record.ts';
 import { chainOf } from '../../../crdts/types/counter.ts';
-import type { Write } from './ledger.ts';
 import { idPathOf, isListed, isMain, isSameDeletion, type Read } from './stored-marks.ts';
 import { isCounter } from './values.ts';
-
-/** A mark that a write has added. */
-export interface Marking extends Pick<Mark, 'id' | 'parent' | 'retentionMs'> {
-  readonly write: Write;
-  readonly kind: MarkKind;
-  readonly hides: ReadonlySet<Write>;
-  /** For a child: the writes of its reference to the parent that were shown. */
-  readonly references: readonly Write[] | undefined;
-}
+import { type Write, type Marking } from './batch.ts';
 
 /** What a device had of one key when it wrote a mark. */
 export interface KeyState {

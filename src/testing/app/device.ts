@@ -24,7 +24,6 @@ import { collectionsOf, Copy, type CopyParts, type Opened, STATUS_LAG_MS } from 
 import type { Browser } from './browser/browser.ts';
 import { Drive } from './drive.ts';
 import { violation } from './laws.ts';
-import type { Batch } from './ledger.ts';
 import { MarkCheck } from './marks.ts';
 import type { Line } from './network.ts';
 import type { App, AppDevice, Version } from './options.ts';
@@ -37,6 +36,7 @@ import type { UndoCheck } from './undo.ts';
 import { dataOf, nameOf } from './values.ts';
 import { isRetrying } from '../../platform/system/stalled-waits.ts';
 import { prefixesFrom } from '../../core/cluster/prefixes.ts';
+import type { Batch } from './batch.ts';
 
 /** The errors with which a correct store may answer a correct app. The user sees them, so no work is lost silently. */
 export const EXPECTED_OF_ACTIONS = [

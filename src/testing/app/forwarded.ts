@@ -12,9 +12,10 @@ import { type Entry, namesOf, ofKind } from '../../../crdts/records/record.ts';
 import type { ForwardedWrite } from '../../browser/tabs/tabs.ts';
 import type { ForwardedWriteWatcher } from './browser/browser.ts';
 import { violation } from './laws.ts';
-import { addedTo, type Batch, type Ledger, type Write } from './ledger.ts';
+import { addedTo, type Ledger } from './ledger.ts';
 import type { Process } from './scheduler.ts';
 import { isCounter, isDocument, nameOf } from './values.ts';
+import type { Batch, Write } from './batch.ts';
 
 export class Forwarded implements ForwardedWriteWatcher {
   readonly #ledger: Ledger;

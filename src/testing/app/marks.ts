@@ -15,9 +15,10 @@ import type { Upload } from '../../app/files/outbox.ts';
 import type { Space } from '../../api/store/space/space-api.ts';
 import type { Store } from '../../api/store/store.ts';
 import { violation } from './laws.ts';
-import { type Batch, engineOf, type Write } from './ledger.ts';
+import { engineOf } from './ledger.ts';
 import type { Version } from './options.ts';
 import { nameOf } from './values.ts';
+import type { Batch, Write } from './batch.ts';
 
 /** A tab has read the outbox this long after its start, a new file, or a fault of the storage. */
 const OUTBOX_LAG_MS = 2_000;

@@ -1,6 +1,6 @@
 /**
- * Law 5 for what members write by themselves: the steps of the purger (src/core/replica/trash/purger.ts), and the changes that
- * rules discard. Both bypass the store's handles, so the ledger is told of them here.
+ * Law 5 for what members write by themselves: the steps of the purger (src/core/replica/trash/purger.ts). They
+ * bypass the store's handles, so the ledger is told of them here.
  *
  * laws.ts lists the laws, and ledger.ts explains the ledger with its `Batch` and `Write`.
  */
@@ -10,16 +10,14 @@ import { keyPrefixOf, nameAt, type Path } from '../../../crdts/encoding/path.ts'
 import type { Engine } from '../../../crdts/engine/engine.ts';
 import { type Entry, except, ofKind } from '../../../crdts/records/record.ts';
 import type { RoleParts } from '../../core/replica/role.ts';
-import type { Change } from '../../core/replica/rules/validation/rule.ts';
 import { DELETES_OF_AN_ID_MAX, GRACE_MS, type Purger } from '../../core/replica/trash/purger.ts';
-import type { Marking } from './deletes.ts';
 import { violation } from './laws.ts';
-import type { Batch } from './ledger.ts';
 import type { Version } from './options.ts';
 import { deletionsAt, isListed, isSameDeletion, marksIn, type Read } from './stored-marks.ts';
 import { rowAt } from './stored-rows.ts';
 import type { TestedSpace } from './tested-space.ts';
-import { isDocument, nameOf, shown } from './values.ts';
+import { nameOf } from './values.ts';
+import type { Marking } from './batch.ts';
 
 export interface PurgeParts {
   readonly member: string;
@@ -126,13 +124,4 @@ export function checkMarksLeft(member: string, engine: Engine, { ledger }: Teste
     if (deletionsAt(read, key).some(([mark]) => !hasParent(read, mark)))
       throw violation(5, `On ${member}, ${nameAt(key, 0)} is still deleted with a parent whose delete is undone.`);
   return keys.filter((key) => marksIn(read(key + MARK_SUFFIX)).length > 0).map((key) => nameAt(key, 0));
-}
-
-/** Call after a member has discarded `changes`, which it does by `discard`. Each record must then read as before. */
-export function checkDiscard(discard: Batch, changes: readonly Change[]): void {
-  for (const { path, before } of changes) {
-    const after = discard.writes.find((write) => write.path === path)?.after;
-    if (after !== undefined && !isDocument(path) && after !== shown(path, before))
-      throw violation(5, `${discard.name} leaves ${nameOf(path)} as ${after}, but it was ${shown(path, before)}.`);
-  }
 }

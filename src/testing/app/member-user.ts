@@ -10,7 +10,6 @@ import { Random } from '../kit/random.ts';
 import { collectionsOf } from './copy.ts';
 import { checkDelete } from './deleted-rows.ts';
 import { EXPECTED_OF_ACTIONS, thrownBy } from './device.ts';
-import type { Batch } from './ledger.ts';
 import type { Line } from './network.ts';
 import type { App, AppDevice } from './options.ts';
 import { RelationCheck } from './relations.ts';
@@ -19,6 +18,7 @@ import type { Step } from './story.ts';
 import type { TestedSpace } from './tested-space.ts';
 import { UndoCheck } from './undo.ts';
 import { Work } from './work.ts';
+import type { Batch } from './batch.ts';
 
 export interface MemberUserParts {
   readonly app: App;

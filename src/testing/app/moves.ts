@@ -12,10 +12,11 @@
 import { decodeValue } from '../../../crdts/types/register.ts';
 import type { Definition } from '../../app/collections/schema/definition.ts';
 import { violation } from './laws.ts';
-import { type Batch, deletedBy, isRowId, type Write } from './ledger.ts';
+import { deletedBy, isRowId } from './ledger.ts';
 import type { Version } from './options.ts';
 import { cascadingOf, pathOfField, rowAt, rowNamed, type StoredRows } from './stored-rows.ts';
 import { NOTHING } from './values.ts';
+import type { Batch, Write } from './batch.ts';
 
 /** Sets `batch.moves` and `movesOfErased`. Call when the batch is written, with the `earlier` ones of its device. */
 export function noteMoves(batch: Batch, earlier: readonly Batch[], version: Version, rows: StoredRows): void {

@@ -7,8 +7,8 @@
 import { HearsayError, hasCode } from '../../../crdts/errors/error.ts';
 import type { Receipt } from '../../runtime/node/write.ts';
 import { violation } from './laws.ts';
-import type { Batch } from './ledger.ts';
 import type { ValidationResults } from './validation-results.ts';
+import type { Batch } from './batch.ts';
 
 /** Checks a confirmation by `count` members. */
 export function checkConfirmed(batch: Batch, count: number, results: ValidationResults): void {

@@ -21,13 +21,13 @@ import { Random } from '../kit/random.ts';
 import { breachOf, type Claim, claimsOf } from './claims.ts';
 import { thrownBy } from './device.ts';
 import { violation } from './laws.ts';
-import type { Batch } from './ledger.ts';
 import { FAST, type Line, SLOW } from './network.ts';
 import type { App } from './options.ts';
 import type { Process } from './scheduler.ts';
 import { SHORTAGES } from './stocks.ts';
 import type { TestedSpace } from './tested-space.ts';
 import { printed } from './values.ts';
+import type { Batch } from './batch.ts';
 
 /** The errors with which correct members may answer a correct script. */
 export const EXPECTED_OF_SCRIPTS = [

@@ -18,8 +18,9 @@ import { hostOf } from '../../../crdts/handles/host-owner.ts';
 import { prefixOf } from '../../core/inspect/names.ts';
 import type { Write } from '../../runtime/node/write.ts';
 import { violation } from './laws.ts';
-import type { Batch, Ledger } from './ledger.ts';
+import type { Ledger } from './ledger.ts';
 import { dataOf, nameOfStock, NOTHING, stockChangeOf } from './values.ts';
+import type { Batch } from './batch.ts';
 
 /** The errors with which a take is refused after it has asked for shares. */
 export const SHORTAGES = ['SoldOut', 'ShareUnreachable'] as const;

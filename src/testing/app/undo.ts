@@ -36,20 +36,12 @@ import type { Space } from '../../api/store/space/space-api.ts';
 import type { Store } from '../../api/store/store.ts';
 import type { StoreStatus } from '../../api/types/status.ts';
 import { violation } from './laws.ts';
-import {
-  type Batch,
-  engineOf,
-  isEditedFlag,
-  isRowId,
-  type Ledger,
-  isRestoredFlag,
-  textOfMarks,
-  type Write,
-} from './ledger.ts';
+import { engineOf, isEditedFlag, isRowId, type Ledger, isRestoredFlag, textOfMarks } from './ledger.ts';
 import type { Version } from './options.ts';
 import { isTakenIssue } from './rows.ts';
 import { cascadingOf, pathOfField, rowAt, type RowName, rowNamed, StoredRows } from './stored-rows.ts';
 import { isCounter, isDocument, nameOf, NOTHING, shown, stockChangeOf, textOfBody, textOfSum } from './values.ts';
+import type { Batch, Write } from './batch.ts';
 
 type Verb = 'undo' | 'redo';
 

@@ -20,12 +20,12 @@ import type { Change, ReadingRule } from '../../core/replica/rules/validation/ru
 import type { Rules } from '../../core/replica/rules/rules.ts';
 import { excuseOf, type FaultId } from '../kit/excuses.ts';
 import { violation } from './laws.ts';
-import { type Batch, describe, isEditedFlag, isRestoredFlag, type Ledger, type Write } from './ledger.ts';
-import { checkDiscard } from './member-deletes.ts';
+import { describe, isEditedFlag, isRestoredFlag, type Ledger } from './ledger.ts';
 import { fallsWithMove } from './moves.ts';
 import { fallsWithAddition } from './stocks.ts';
-import { dataOf, isCounter, isDocument, nameOf } from './values.ts';
+import { dataOf, isCounter, isDocument, nameOf, shown } from './values.ts';
 import { coversKey } from '../../core/cluster/prefixes.ts';
+import type { Batch, Write } from './batch.ts';
 
 /** The outcomes of this many disputed batches are tried in all combinations. */
 const DISPUTED_MAX = 10;
@@ -279,3 +279,12 @@ const isFile = (path: Path, entries: readonly Entry[]): boolean =>
   typeOf(path) === 'register' &&
   !isDocument(path) &&
   ofKind(entries, 'live').some(({ body }) => descriptionIn(decodeValue(body)) !== undefined);
+
+/** Call after a member has discarded `changes`, which it does by `discard`. Each record must then read as before. */
+function checkDiscard(discard: Batch, changes: readonly Change[]): void {
+  for (const { path, before } of changes) {
+    const after = discard.writes.find((write) => write.path === path)?.after;
+    if (after !== undefined && !isDocument(path) && after !== shown(path, before))
+      throw violation(5, `${discard.name} leaves ${nameOf(path)} as ${after}, but it was ${shown(path, before)}.`);
+  }
+}

@@ -24,14 +24,14 @@ import type { Space } from '../../api/store/space/space-api.ts';
 import type { Store } from '../../api/store/store.ts';
 import { keyOfId } from '../../api/store/space/withheld-items.ts';
 import { isHiddenByDelete, mayLackRow } from './deleted-rows.ts';
-import type { Marking } from './deletes.ts';
 import { violation } from './laws.ts';
-import { type Batch, isRestoredFlag, isRowId, type Ledger, type Write } from './ledger.ts';
+import { isRestoredFlag, isRowId, type Ledger } from './ledger.ts';
 import type { IsKept } from './options.ts';
 import type { Orphan } from './relations.ts';
 import { isCounter, isDocument, nameOf, NOTHING, stockChangeOf, textOfBody } from './values.ts';
 import type { ValidationResults } from './validation-results.ts';
 import { coversKey } from '../../core/cluster/prefixes.ts';
+import type { Marking, Batch, Write } from './batch.ts';
 
 interface Item {
   readonly key: string;

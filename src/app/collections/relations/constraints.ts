@@ -10,11 +10,18 @@ import {
 } from '../../../core/schema/row-checks.ts';
 import { invalidRow } from '../writing/edits.ts';
 import { parentsOf } from './parents.ts';
-import type { Parts } from '../parts.ts';
+import type { Indexes } from '../indexes/finder.ts';
+import type { Table } from '../reading/table.ts';
 import { isOrphan, type StoredRow } from '../reading/rows.ts';
 import { writtenIn, writtenValues } from './unique-groups.ts';
 import type { Issue } from '../schema/validation.ts';
 import { isCascading, parentIdOf } from '../../../core/schema/row-state.ts';
+
+/** What the checks need of a collection's parts. ../parts.ts imports this file. */
+interface Parts {
+  readonly table: Table;
+  readonly indexes: Indexes;
+}
 
 /** An update of a row that does not exist writes nothing, so it passes. Throws `InvalidRow`. */
 export function checkEdits(parts: Parts, kind: 'insert' | 'update', id: string, edits: readonly FieldEdit[]): void {

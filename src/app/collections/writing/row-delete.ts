@@ -41,10 +41,21 @@ import type { Write } from '../../../runtime/node/write.ts';
 import { deleterAt } from '../../live/row-keys.ts';
 import type { Source } from '../../live/source.ts';
 import { unrecorded } from '../../live/unrecorded.ts';
-import type { Parts } from '../parts.ts';
+import type { Indexes } from '../indexes/finder.ts';
+import type { UnsentMoves } from '../orphans/unsent-moves.ts';
+import type { Table } from '../reading/table.ts';
+import type { Definition } from '../schema/definition.ts';
 import { parentsOf } from '../relations/parents.ts';
 import { cascadeFrom } from '../relations/relations.ts';
 import { rightsOf } from '../../live/rights.ts';
+
+/** What a delete needs of a collection's parts. ../parts.ts imports this file. */
+interface Parts {
+  readonly table: Table;
+  readonly indexes: Indexes;
+  readonly moves: UnsentMoves;
+  readonly of: (definition: Definition) => Parts;
+}
 
 export function deleteSourceOf(source: Source): DeleteSource {
   const { access, shared } = source;

@@ -25,8 +25,7 @@ import { registerValue } from '../../../../crdts/types/register.ts';
 import { coverIn } from '../../../core/schema/deleting.ts';
 import { rowAt } from '../row-keys.ts';
 import type { Source } from '../source.ts';
-import type { Stacks } from './stacks.ts';
-import { isCounter, isDotOf, isSameDot, type TracedEntry, withStoredTime } from './trace.ts';
+import { isCounter, isDotOf, isSameDot, type TracedEntry, withStoredTime, type Trace } from './trace.ts';
 
 type Records = ReadonlyMap<Path, readonly Entry[]>;
 
@@ -144,7 +143,7 @@ export function amountsIn(records: ReadableRecords, map: Path): Map<Path, bigint
 /** Call right after a write that is no undo, with the records as they were before it. `noted` is applied to `earlier`. */
 export function rowChangesIn(
   source: Source,
-  stacks: Stacks,
+  stacks: { tracesOf(key: string): Iterable<Trace> },
   touched: Records,
   noted: (entry: Entry) => TracedEntry,
 ): RowChange[] {
