@@ -110,7 +110,8 @@ export class Progress {
     const { core, roleHooks, tombstones } = parts;
     if (!tombstones.isSweeping) this.#sweepStartMs = now.monoMs;
     this.#sweepMs = this.#sweepStartMs + core.pace.sweepMs;
-    if (tombstones.sweep(now)) this.#sweepMs = this.#sweepStartMs + core.pace.sweepMs / 20;
+    if (tombstones.sweep(now, roleHooks.purger?.takeTombstoneCount()))
+      this.#sweepMs = this.#sweepStartMs + core.pace.sweepMs / 20;
     if (tombstones.isSweeping) return;
     parts.helloExchange.detectClones(now);
     const late = parts.messageParts.late(now.monoMs);

@@ -253,7 +253,7 @@ export class Replica implements ReplicaCore {
   closeBatch(now: Now): number {
     const { batches, contents, roleHooks } = this.#parts.enter(now);
     this.indexMarks();
-    roleHooks.purger?.visitChanged();
+    roleHooks.purger?.committing();
     roleHooks.makeBase(now);
     this.#progress.advance(now);
     this.engine.closeBatch();

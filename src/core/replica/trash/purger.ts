@@ -48,6 +48,10 @@ export const DELETES_OF_AN_ID_MAX = 16;
 
 /** The keys and records that one step handles: about 10 ms. */
 const STEP_WORK = 200;
+/** The further work for each new mark: its visit, and erasing more than one older key. Otherwise a writer could outrun the limits. */
+const MARK_WORK = 3;
+/** The further tombstones that one sweep examines: as many as a batch has records. */
+const TOMBSTONES_MAX = 10_000;
 /** Beyond this many changed keys, all marked keys are visited instead. */
 const CHANGED_MAX = 100_000;
 /** How much later than the previous holder each one erases, so that mostly one does. */
@@ -97,6 +101,10 @@ export class Purger {
   readonly #tasks = new Map<string, Work>();
   /** The horizon knows which events are stable only while a holder is away. */
   readonly #heard = new Heard();
+  /** The work that new marks have added since the last commit. */
+  #owedWork = 0;
+  /** The records that it has changed since `takeTombstoneCount`. */
+  #editCount = 0;
   #isPassDue = true;
   #lookedMs = 0;
   #dueMs = Number.POSITIVE_INFINITY;
@@ -120,6 +128,7 @@ export class Purger {
     const [had, has] = [deletionsIn(before), deletionsIn(after)];
     const isNew = (each: Deletion): boolean => !had.some(({ id, kind }) => id === each.id && kind === each.kind);
     if (has.some((each) => each.parent === undefined && isNew(each))) this.#stamp(key);
+    if (has.length > had.length) this.#owedWork += MARK_WORK;
     for (const { id } of had) if (!has.some((each) => each.id === id)) this.#lifted.push([key, id]);
     // What this member does to a child follows from its parent, so a large delete needs no visit for each.
     const isOwnChange =
@@ -150,6 +159,13 @@ export class Purger {
     return seenMs;
   }
 
+  /** Returns about how many tombstones it has left since the last call. Their collection must keep pace, or the disk would grow. */
+  takeTombstoneCount(): number {
+    const count = Math.min(this.#editCount, TOMBSTONES_MAX);
+    this.#editCount -= count;
+    return count;
+  }
+
   /** Call when `retentionOf` may give other answers. */
   revisitAll(): void {
     this.#isPassDue = true;
@@ -174,8 +190,14 @@ export class Purger {
   }
 
   /** Call before each commit, so that a repair mostly reaches other replicas together with its cause. */
-  visitChanged(): void {
-    for (let left = STEP_WORK; left > 0; left--) {
+  committing(): void {
+    const work = this.#owedWork;
+    this.#owedWork = 0;
+    this.step(work);
+  }
+
+  visitChanged(work = STEP_WORK): void {
+    for (let left = work; left > 0; left--) {
       const [key] = this.#changed;
       if (key !== undefined) {
         this.#changed.delete(key);
@@ -191,11 +213,11 @@ export class Purger {
     }
   }
 
-  step(): void {
-    this.visitChanged();
+  step(taskWork = STEP_WORK): void {
+    this.visitChanged(Math.max(STEP_WORK, taskWork));
     const [[name, task] = []] = this.#tasks;
     if (name === undefined) return;
-    for (let left = STEP_WORK, current = name, work = task!; left > 0; left--) {
+    for (let left = taskWork, current = name, work = task!; left > 0; left--) {
       if (this.#advance(work)) continue;
       this.#tasks.delete(current);
       const [next] = this.#tasks;
@@ -459,6 +481,7 @@ export class Purger {
   }
 
   #write(edits: readonly Edit[]): void {
+    this.#editCount += edits.length;
     if (edits.length > 0) this.#parts.write(edits);
   }
 }

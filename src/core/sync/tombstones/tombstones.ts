@@ -125,9 +125,9 @@ export class Tombstones {
   /**
    * Examines the next part of a slice of tombstones and drops those that may go. A leaf asks a member about a whole
    * slice instead. Returns true if some of the slice were dropped and more remain, in which case the next slice should
-   * follow soon.
+   * follow soon. A member examines `extraCount` more than usual.
    */
-  sweep(now: Now): boolean {
+  sweep(now: Now, extraCount = 0): boolean {
     const { collector } = this;
     const isPassStart = this.#after === undefined;
     const before = this.#slice;
@@ -135,7 +135,7 @@ export class Tombstones {
     this.#slice = NEW_SLICE;
     this.#last = null;
     this.marks.listen();
-    const limit = collector === undefined ? TOMBSTONES_A_SWEEP : TOMBSTONES_A_TURN;
+    const limit = collector === undefined ? TOMBSTONES_A_SWEEP : TOMBSTONES_A_TURN + extraCount;
     const slice = this.#core.engine.tombstones(limit, this.#after);
     this.#after = slice.length < limit ? undefined : slice.at(-1);
     if (collector === undefined) {
