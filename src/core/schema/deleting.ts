@@ -39,7 +39,7 @@ import { groupsIn, type Host } from '../../../crdts/handles/host.ts';
 import { unhide } from '../../../crdts/records/hidden.ts';
 import { type Entry, hasLiveEntry, ofKind } from '../../../crdts/records/record.ts';
 import type { Edit } from '../../../crdts/records/records.ts';
-import { TRASHED_SUFFIX } from '../../../crdts/rows/row-layout.ts';
+import { TRASHED_SUFFIX, ID_SUFFIX, EDITED_SUFFIX, PURGED_SUFFIX } from '../../../crdts/rows/row-layout.ts';
 import { type Chain, chainOf, isSummary } from '../../../crdts/types/counter.ts';
 import { removeRecord, setRegister } from '../../../crdts/types/register.ts';
 import { type Belongings, belongingsAt } from './belongings.ts';
@@ -95,6 +95,12 @@ export const areRestorable = (deletions: readonly Deletion[]): boolean =>
   deletions.length > 0 && deletions.every((each) => each.parent === undefined && isRestorable(each));
 
 // ---------------------------------------------------------------- delete
+
+/** False for a map that `problems` lists for its missing `id`. No trash could list that, so its delete erases it. */
+export const hasBeenRow = (records: Pick<ReadableRecords, 'entries'>, key: Path): boolean =>
+  [ID_SUFFIX, EDITED_SUFFIX, TRASHED_SUFFIX, PURGED_SUFFIX].some((each) =>
+    hasLiveEntry(records.entries(key + TYPE_BYTES.map + each), 0),
+  ) || coverIn(records, key) !== undefined;
 
 /** Returns the dots and totals of these records. It includes what is covered already, so that a concurrent restore shows no part of a row. */
 export function seenIn(

@@ -52,6 +52,7 @@ import {
   editsOfPurge,
   editsOfRestore,
   notInTrash,
+  hasBeenRow,
 } from '../../../core/schema/deleting.ts';
 import { existsAt, isMarkedAt, isRestorableAt, isRowAt } from '../../../core/schema/row-records.ts';
 import { isMarkPath } from '../../../../crdts/deletes/mark-path.ts';
@@ -342,7 +343,8 @@ export class Writer {
       throw invalidRequest("'row' and 'cascade' delete a whole row. Omit the field and the type.");
     const place = this.places.key(key);
     // No key without a slash can have a mark.
-    if (key.lastIndexOf('/') < 1) return () => ({ place, type, written: remove(place, 'map') });
+    if (key.lastIndexOf('/') < 1 || !hasBeenRow(this.host, keyPrefix(key)))
+      return () => ({ place, type, written: remove(place, 'map') });
     const edits = editsOfRowDelete(this.#scope(key, outline, isStrict), key);
     return () => {
       const written = this.#writeDelete(key, edits);

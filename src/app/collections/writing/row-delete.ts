@@ -13,9 +13,7 @@ import { keyPrefix, keyPrefixOf, nameAt, type Path, keysPrefix } from '../../../
 import { addToGroup } from '../../../../crdts/ordered/groups.ts';
 import { unhide } from '../../../../crdts/records/hidden.ts';
 import { HearsayError } from '../../../../crdts/errors/error.ts';
-import { hasLiveEntry } from '../../../../crdts/records/record.ts';
 import type { Edit } from '../../../../crdts/records/records.ts';
-import { EDITED_SUFFIX, ID_SUFFIX, PURGED_SUFFIX, TRASHED_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
 import type { SpaceAccess } from '../../../api/access/contract.ts';
 import {
   coverIn,
@@ -24,6 +22,7 @@ import {
   editsOfRestore,
   RETENTION_MS,
   slicesOf,
+  hasBeenRow,
 } from '../../../core/schema/deleting.ts';
 import { existsAt } from '../../../core/schema/row-records.ts';
 import {
@@ -119,15 +118,10 @@ export function editsOfRowDelete(parts: Parts, id: string, source = deleteSource
   return [dependsOn.length === 0 ? first! : { ...first!, dependsOn }, ...rest];
 }
 
-/** It erases a map that is listed in `problems` for its missing `id`. That has never been a row, so no trash could list it. */
-export function deleteRow(host: SpaceAccess, parts: Parts, id: string): Write {
-  const map = parts.table.pathOf(id);
-  const hasBeenRow =
-    [ID_SUFFIX, EDITED_SUFFIX, TRASHED_SUFFIX, PURGED_SUFFIX].some((each) =>
-      hasLiveEntry(host.entries(map + each), 0),
-    ) || coverIn(host, keyPrefixOf(map)) !== undefined;
-  return hasBeenRow ? writeSlices(host, parts.table.hub.source, editsOfRowDelete(parts, id)) : host.removeUnder(map);
-}
+export const deleteRow = (host: SpaceAccess, parts: Parts, id: string): Write =>
+  hasBeenRow(host, keyPrefixOf(parts.table.pathOf(id)))
+    ? writeSlices(host, parts.table.hub.source, editsOfRowDelete(parts, id))
+    : host.removeUnder(parts.table.pathOf(id));
 
 /** Undoes these deletions of a row. Throws `InvalidRow` if its parent is missing, or if a returning row's unique value is taken. */
 export function restoreRow(host: SpaceAccess, { table }: Parts, id: string, deletions: readonly Deletion[]): Write {

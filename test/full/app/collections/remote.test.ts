@@ -137,8 +137,6 @@ test.each([1, 2])('random calls give the records, rows and errors of a store (se
     if (kind === 'stray') for (const each of [store, node]) await stray(each.map(`tasks/${id}`));
     const expected = await outcomeOf(() => act(local));
     expect(await outcomeOf(() => act(remote)), `step ${step}: ${kind}`).toEqual(expected);
-    // A collection's delete leaves a map that has no `id`.
-    if (kind === 'delete') for (const each of [store, node]) await each.delete(`tasks/${id}`);
     outcomes.add(codeOf(expected) ?? (expected === 0 ? 'nothing' : 'written'));
     expect(await recordsOf(node)).toEqual(await recordsOf(store));
     expect(await remote.get(id)).toEqual(local.get(id));
