@@ -22,6 +22,8 @@ test('the first holder of an idle space hands over, the second keeps half, and a
   const members = (await openCluster(3, { copies: 3, limits: { idleMs: 1_000 } })) as Three<Store>;
   const [first, second, last] = members;
   const shops = await Promise.all(members.map((member) => member.space('shop')));
+  // A holder that is not connected at the addition would get less than a third.
+  await shops[0]?.refresh('ticket', { r: 'all', timeoutMs: 60_000 });
   await shops[0]?.stock('ticket').add(30);
   await until(() => shops.every((shop) => shop.stock('ticket').share === 10));
   await until(() => shops.every((shop) => shop.status().links.length === 0));
