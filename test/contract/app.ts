@@ -50,6 +50,8 @@ export const APP: readonly Feature[] = [
       expect(await failureOf(() => mine.insert({ id: 'milk' }))).toBe('RowExists');
       await Promise.all([mine, theirs].map((each) => each.update('tea', { votes: { add: 1 } })));
       await eventually(async () => expect(await open()).toEqual([{ id: 'tea', title: 'Tea', done: false, votes: 2 }]));
+      // A vote that the delete had not seen would be listed as unsaved.
+      await eventually(() => expect(theirs.get('tea')?.votes).toBe(2));
       await Promise.all([theirs.delete('tea'), mine.delete('milk')]);
       await eventually(async () => expect([await open(), theirs.get('milk')]).toEqual([[], undefined]));
     },
