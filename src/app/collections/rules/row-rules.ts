@@ -257,8 +257,9 @@ class RowChecker {
     const state = row.before ?? after;
     if (marking.isTooLate || (state === undefined && actions.includes('restore'))) return PURGED_REASON;
     if (marking.hasMetRestore && state !== undefined) return RESTORED;
-    // Without a row, the marks hide only leftovers.
-    if (state === undefined) return true;
+    // Without a row, the marks hide only leftovers, or a seed that has outlived its delete.
+    if (state === undefined || (row.before === null && row.idChange !== undefined && isRemoval(row.idChange)))
+      return true;
     for (const action of actions) {
       const answer = (action === 'trash' && isLostOrphan(row, this.#batch)) || this.#askDelete(row, state, action);
       if (answer !== true) return answer;
