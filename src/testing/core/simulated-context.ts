@@ -2,15 +2,14 @@
  * Lets `collection` and `live` run on a simulated replica. They expect a running store, with timers and background work.
  * Here they get one that lives for a single synchronous call of the app, during which no other replica's write arrives.
  *
- * So they need no hooks into the replica, and are shown an empty engine that is marked as a mirror. They read and write
+ * So they need no hooks into the replica, and are shown its disk as a mirror. They read and write
  * through the host, keep no indexes, and answer each query with a scan. The result is the same.
  *
  * Limitation: a real collection holds back a batch until all of it has arrived. This one shows what the replica has.
  */
-import { Engine } from '../../../crdts/engine/engine.ts';
+import type { Engine } from '../../../crdts/engine/engine.ts';
 import type { Host } from '../../../crdts/handles/host.ts';
 import { HostOwner } from '../../../crdts/handles/host-owner.ts';
-import { MemoryStore } from '../../../crdts/ordered/memory.ts';
 import { type LeafBookkeeping, SpaceContext } from '../../api/store/space/context.ts';
 import { latest } from '../../platform/system/row-ids.ts';
 import type { IndexSets } from '../../core/replica/data/index-sets.ts';
@@ -21,10 +20,16 @@ const NO_BOOKKEEPING = {} as LeafBookkeeping;
 /** What src/app/live/source.ts asks of a member that is in sync. */
 const STATUS = { state: 'open', isReady: true, failure: null };
 
-/** Call `showEmpty` on the result when the app's call has returned. That stops its timers. */
-export function simulatedContext(host: Host<unknown>, indexSets: IndexSets): SpaceContext {
+/** `engineOf` must not return an engine from before the last write. Call `showEmpty` on the result when the app's call has returned. That stops its timers. */
+export function simulatedContext(host: Host<unknown>, indexSets: IndexSets, engineOf: () => Engine): SpaceContext {
   const context = new SpaceContext(NO_BOOKKEEPING);
-  context.observed = { engine: new Engine(new MemoryStore()), indexSets, isMirror: true };
+  context.observed = {
+    get engine() {
+      return engineOf();
+    },
+    indexSets,
+    isMirror: true,
+  };
   context.space = Object.assign(new HostOwner(host), { on() {}, status: () => STATUS });
   return context;
 }

@@ -1,6 +1,6 @@
 /** The store that `testConvergence` passes to actions. An app's functions run on it as on the store from `open`. */
 import type { Actor, Dot } from '../../../crdts/causality/dot.ts';
-import type { Edit } from '../../../crdts/engine/engine.ts';
+import { type Edit, Engine } from '../../../crdts/engine/engine.ts';
 import { HearsayError, hasCode } from '../../../crdts/errors/error.ts';
 import { Handles, type Host } from '../../../crdts/handles/handles.ts';
 import { removalsUnder, type StockManager } from '../../../crdts/handles/host.ts';
@@ -18,6 +18,10 @@ import type { SimulatedNode } from './simulated-node.ts';
 import type { Writes } from './writes.ts';
 import type { SharedSpace } from '../../api/access/contract.ts';
 import { SharedContext } from '../../api/store/space/shared-space.ts';
+import { MemoryStore } from '../../../crdts/ordered/memory.ts';
+import type { OrderedStore } from '../../../crdts/ordered/store.ts';
+import { deleteRowAt } from '../../api/store/space/row-keys.ts';
+import { CoveredRecords } from '../../../crdts/deletes/covered-records.ts';
 
 /** A placeholder actor for drafting a batch. The real write uses the replica's own actor. */
 const NOBODY = '\0\0\0\0\0\0\0\0' as Actor;
@@ -54,6 +58,10 @@ class BatchingHost implements Host<void> {
   #host: Host<void>;
   #apply: (edits: readonly Edit[]) => readonly Dot[];
   readonly #drafting: Drafting;
+  #disk: OrderedStore;
+  /** These cache the marks of deletes, so each write drops them. */
+  #engine: Engine | undefined;
+  #covered: CoveredRecords | undefined;
   /** The paths of the batches that changed something. */
   readonly written = new Set<Path>();
   #isOver = false;
@@ -66,11 +74,16 @@ class BatchingHost implements Host<void> {
     this.#host = writes.hostOf(node);
     this.#apply = writes.write.bind(writes, node);
     this.positions = this.#host.positions as Positions;
-    this.context = simulatedContext(this, (node.core as Replica).indexSets);
+    this.#disk = node.disk;
+    this.context = simulatedContext(
+      this,
+      (node.core as Replica).indexSets,
+      () => (this.#engine ??= new Engine(this.#disk)),
+    );
     this.shared = new SharedContext(this.context);
     this.#drafting = new Drafting({
-      entries: (path) => this.#host.entries(path),
-      scan: (start, end, reverse) => this.#host.scan(start, end, reverse),
+      entries: (path) => this.#shown.entries(path),
+      scan: (start, end, reverse) => this.#shown.scan(start, end, reverse),
       nextDot: () => ({ actor: NOBODY, n: 1 }),
       lists: () => this.#host.lists,
     });
@@ -82,14 +95,20 @@ class BatchingHost implements Host<void> {
     // A collection has queued microtasks, which run only after the whole test. They must not keep each cluster alive.
     this.#host = { entries: () => [], scan: () => [], write() {}, nowMs: Date.now, stocks: { holder: '0' } };
     this.#apply = () => [];
+    this.#disk = new MemoryStore();
+    this.#engine = this.#covered = undefined;
+  }
+
+  get #shown(): CoveredRecords {
+    return (this.#covered ??= new CoveredRecords(this.#host));
   }
 
   entries(path: Path): readonly Entry[] {
-    return this.#drafting.draft?.entries(path) ?? this.#host.entries(path);
+    return this.#drafting.draft?.entries(path) ?? this.#shown.entries(path);
   }
 
   scan(start: Path, end: Path, reverse?: boolean): Iterable<readonly [Path, readonly Entry[]]> {
-    return this.#drafting.draft?.scan(start, end, reverse) ?? this.#host.scan(start, end, reverse);
+    return this.#drafting.draft?.scan(start, end, reverse) ?? this.#shown.scan(start, end, reverse);
   }
 
   get lists(): Lists | undefined {
@@ -120,6 +139,10 @@ class BatchingHost implements Host<void> {
     }
   }
 
+  deleteRow(prefix: Path): Write | undefined {
+    return deleteRowAt(this, prefix);
+  }
+
   removeUnder(prefix: Path): Write {
     return this.write(removalsUnder(this, prefix));
   }
@@ -137,7 +160,9 @@ class BatchingHost implements Host<void> {
   }
 
   #carryOut(edits: readonly Edit[]): void {
-    if (this.#apply(edits).length > 0) for (const { path } of edits) this.written.add(path);
+    const dots = this.#apply(edits);
+    this.#engine = this.#covered = undefined;
+    if (dots.length > 0) for (const { path } of edits) this.written.add(path);
   }
 
   #refuseWhenOver(): void {

@@ -14,7 +14,7 @@ import { TOMBSTONE } from '../../../crdts/records/record.ts';
 import { Clock } from '../../../crdts/causality/clock.ts';
 import type { Dot } from '../../../crdts/causality/dot.ts';
 import type { Edit } from '../../../crdts/engine/engine.ts';
-import { keyRange, type Path, parsePath, SYSTEM, typeOf } from '../../../crdts/encoding/path.ts';
+import { keyRange, type Path, parsePath, SYSTEM, typeOf, keyPrefixOf } from '../../../crdts/encoding/path.ts';
 import { isOff } from '../../../crdts/types/toggle.ts';
 import { ConsistentView, NOBODY } from '../../app/live/consistent-view.ts';
 import { isEvictionPending } from '../../core/replica/leaves/saved-holding.ts';
@@ -24,12 +24,16 @@ import { isPathHeld } from './operations.ts';
 import { type DotId, dotId, type SimulatedEvent } from './event.ts';
 import type { Oracle } from './oracle.ts';
 import type { SimulatedNode } from './simulated-node.ts';
+import { storedOf } from '../../../crdts/deletes/cover.ts';
+import { isMarkPath } from '../../../crdts/deletes/mark-path.ts';
 
 const KEYS = keyRange('');
 
 interface Viewer {
   readonly view: ConsistentView;
   isWriting: boolean;
+  /** The keys that the node has deleted or restored while the view held changes back. It shows those as they are stored. */
+  readonly marked: Set<Path>;
 }
 
 export class Views {
@@ -63,7 +67,7 @@ export class Views {
         for (const [path, { entries }] of engine.records(start, end)) yield [path, removals.notes.seen(path, entries)];
       },
     });
-    const viewer = { view, isWriting: false };
+    const viewer = { view, isWriting: false, marked: new Set<Path>() };
     // A view that reads a corrupt record would start its repair, and so change the schedule.
     engine.changing = (path, isPrefix) => viewer.isWriting || this.#isExempt(node) || view.changing(path, isPrefix);
     view.takeStep(engine, isEvictionPending(engine), true, nowMs);
@@ -83,6 +87,7 @@ export class Views {
     const dots = write();
     viewer.isWriting = false;
     if (this.#isExempt(node)) return;
+    for (const { path } of edits) if (isMarkPath(path)) viewer.marked.add(keyPrefixOf(path));
     viewer.view.edit(edits);
     viewer.view.endWrite(true);
     const causes = { node, clock: (node.core as Replica).engine.clock.clone() };
@@ -90,23 +95,25 @@ export class Views {
   }
 
   batchClosed(node: SimulatedNode, nowMs: number): void {
-    const view = this.#viewers.get(node.core as Replica)?.view;
-    if (view === undefined || this.#isExempt(node)) return;
+    const viewer = this.#viewers.get(node.core as Replica);
+    if (viewer === undefined || this.#isExempt(node)) return;
+    const { view, marked } = viewer;
     const { engine } = node.core as Replica;
     const wasLoading = view.wait.isLoading;
     const paths = view.takeStep(engine, isEvictionPending(engine), false, nowMs);
     if (view.hasUnreported) this.#count('view: held back');
+    else marked.clear();
     const mayHaveChanged = paths?.length !== 0 || wasLoading || engine.hasCausalContext;
     if (!mayHaveChanged || view.wait.isLoading || view.wait.hasAbandoned) return;
     this.#count('view: checked');
-    this.#check(node, view);
+    this.#check(node, viewer);
   }
 
   #count(name: string): void {
     this.counts.set(name, (this.counts.get(name) ?? 0) + 1);
   }
 
-  #check(node: SimulatedNode, view: ConsistentView): void {
+  #check(node: SimulatedNode, { view, marked }: Viewer): void {
     const { engine, removals, interests } = node.core as Replica;
     const shown = new Set<DotId>();
     const needed = new Clock();
@@ -114,11 +121,12 @@ export class Views {
     /** Images that a local write has edited. Their dots are stand-ins. */
     const edited = new Set<Path>();
     for (const [path, entries] of view.scan(KEYS.start, KEYS.end)) {
-      for (const { actor, n } of entries) {
+      // A delete's mark hides values without replacing them.
+      for (const { actor, n } of storedOf(entries)) {
         if (actor === NOBODY) edited.add(path);
         const id = dotId(actor, n);
         shown.add(id);
-        const causes = this.#causes.get(id);
+        const causes = marked.has(keyPrefixOf(path)) ? undefined : this.#causes.get(id);
         if (causes !== undefined && causes.node !== node && !this.#isExempt(causes.node)) clocks.add(causes.clock);
       }
     }

@@ -51,7 +51,8 @@ export function resumeWatch(cluster: Cluster, node: SimulatedNode): boolean {
     watcher.cursor = feed.position;
   });
   const actual = new Map<Path, string>();
-  for (const [path, { entries }] of engine.records(FIRST_PATH, PATHS_END)) actual.set(path, stateOf(path, entries));
+  for (const [path, { entries }] of engine.records(FIRST_PATH, PATHS_END))
+    actual.set(path, stateOf(path, engine.marks.coverAt(path)?.show(path, entries) ?? entries));
   for (const path of new Set([...actual.keys(), ...copy.keys()])) {
     if ((copy.get(path) ?? '') !== (actual.get(path) ?? ''))
       failure('WatchMissed', `A watch that resumed on ${node.name} missed a change of ${parsePath(path).key}.`);
