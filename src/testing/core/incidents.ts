@@ -129,7 +129,8 @@ export class Incidents {
     return [
       ...holds,
       ...this.#work(),
-      { do: 'spread', withinMs: 3_000 },
+      // Among a few members, the holds may leave no route.
+      ...(this.#members.length < 8 ? [] : [{ do: 'spread', withinMs: 3_000 } as const]),
       { do: 'noticed', withinMs: LINK_MS },
       { do: 'heal' },
     ];
