@@ -171,11 +171,9 @@ export function rowChangesIn(
         rows.push({ type: 'restored', path: map });
     }
   }
-  // A row that the batch has inserted and deleted again is no change, unless the delete has taken other keys along.
-  const hadRow = (row: Deleted): boolean => {
-    const id = row.path + ID_SUFFIX;
-    return hasLiveEntry(new Undeleted(host, [row]).earlier(id, touched.get(id)!), 0);
-  };
+  // A row that the batch has inserted and deleted again is no change, unless the delete has taken other keys along. Or its mark
+  // lists an earlier row with this id, which could not return while that mark stays.
+  const hadRow = ({ path }: Deleted): boolean => hasLiveEntry(storedOf(touched.get(path + ID_SUFFIX)!), 0);
   const changes = rows.filter(
     (row) => row.type !== 'deleted' || !created.has(row.path) || cascades.has(row.id) || hadRow(row),
   );

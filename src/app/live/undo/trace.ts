@@ -67,6 +67,8 @@ export interface Change {
   readonly seen: readonly TracedEntry[];
   /** The dots that deletes covered after it. A restore shows those again, which is no write of another. */
   readonly covered: readonly TracedEntry[];
+  /** Those of them that are not foreign. The change that has made them may be forgotten. */
+  readonly ownCovered: readonly TracedEntry[];
   /** The entries that it added. */
   readonly made: readonly TracedEntry[];
   /**
@@ -168,8 +170,11 @@ export abstract class Trace {
     const inherited = ofKind(seen, 'live').filter(
       (entry) => !isSummary(entry) && !refused?.has(entry.actor, entry.n) && !this.isOwn(entry),
     );
-    const covered = storedOf(left).flatMap((entry) => (isAmong(left, entry) ? [] : { ...entry, body: NO_BYTES }));
-    const past = { seen, covered, inherited, overtakenUpTo: this.overtakenUpTo };
+    const hidden = storedOf(left).filter((entry) => !isAmong(left, entry));
+    const foreign = hidden.length > 0 ? this.foreign(hidden, 0) : [];
+    const covered = hidden.map((entry) => ({ ...entry, body: NO_BYTES }));
+    const ownCovered = covered.filter((entry) => !isAmong(foreign, entry));
+    const past = { seen, covered, ownCovered, inherited, overtakenUpTo: this.overtakenUpTo };
     const change = { trace: this, info, ...past, made, before: seen, after, amount: total - from, total };
     this.changes.push(change);
     if (this.#forgotten !== undefined) this.forget(this.#forgotten);
@@ -277,7 +282,10 @@ class ValueTrace extends Trace {
       live.some((each) => each.time === time && isEntered(each) && this.isOwn(each));
     return live.filter((entry) => {
       const mayBeCompensatingValue = (): boolean => !hasOwnTwin(entry) && this.mayBeCompensatingValue(entry, entries);
-      return !this.changes.findLast((change) => isKnownTo(change, entry, mayBeCompensatingValue));
+      return !this.changes.findLast(
+        (change) =>
+          isKnownTo(change, entry, mayBeCompensatingValue) || change.ownCovered.some((each) => isDotOf(each, entry)),
+      );
     });
   }
 
