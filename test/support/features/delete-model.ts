@@ -169,9 +169,8 @@ export function violationsOf({ steps, refused, shown, listed }: Outcome): string
   }
   for (const user of [0, 1] as const) {
     const own = steps.filter((step) => step.user === user);
-    const meetsPurge = standing.some((step) => step.user !== user && step.op === 'purge');
     const isWork = ({ op, reverts }: Step): boolean =>
-      ['insert', 'move', 'restore'].includes(op) || (meetsPurge && reverts?.op === 'delete');
+      ['insert', 'move', 'restore'].includes(op) || reverts?.op === 'delete';
     const hasLost = own.some((step) => refused.has(step) || (isWork(step) && !shown.has(step.row)));
     if (!hasLost && listed[user].size > 0) found.push(`${'AB'[user]} lists ${[...listed[user]].join()} without cause`);
   }

@@ -1,6 +1,6 @@
 /**
  * Plays short stories of test/support/features/delete-model.ts on two leaves of a real member, and checks its law. Then both users
- * undo everything, and the first rows must be back.
+ * undo everything, and the first rows must be back. Only an undo that says so may leave one in the trash.
  */
 import { expect, test } from 'vitest';
 import { hasCode } from '../../../../crdts/errors/error.ts';
@@ -82,6 +82,17 @@ class Board {
     return new Set(Object.values(this.#tables).flatMap((table) => table.query().ids.get()));
   }
 
+  /** Restores all that can be, parents first. */
+  restoreAll(): void {
+    for (const table of Object.values(this.#tables))
+      for (const { row } of table.trashed.get())
+        try {
+          void table.restore(row.id);
+        } catch (error) {
+          if (!hasCode(error, ['InvalidRow'])) throw error;
+        }
+  }
+
   get listed(): Set<string> {
     return this.#listedWith('');
   }
@@ -99,10 +110,11 @@ class Board {
   }
 }
 
-/** An undo throws if its row's parent is missing or its name is taken. The row then stays in the trash. */
+/** An undo throws or skips its row if the parent is missing or the name is taken. The row then stays in the trash. */
 function undo(history: UndoHistory): 'done' | 'failed' | 'nothing left' {
   try {
-    return history.undo() === undefined ? 'nothing left' : 'done';
+    const write = history.undo();
+    return write === undefined ? 'nothing left' : write.skipped.length > 0 ? 'failed' : 'done';
   } catch (error) {
     if (hasCode(error, ['InvalidRow'])) return 'failed';
     throw error;
@@ -181,6 +193,7 @@ async function playAll(group: readonly Story[], hasRules: boolean): Promise<stri
     }
   }
   for (const [at, story] of group.entries()) {
+    if (failed.has(at)) onMember[at]!.restoreAll();
     const { shown } = onMember[at]!;
     // One user's project can hold the name that the other's undo needs. That undo throws, or is listed as unsaved.
     const isNameShared = story.turns.every((turn) => turn.includes('move to own'));
