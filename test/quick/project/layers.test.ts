@@ -57,6 +57,7 @@ const LAYERS = [
   'src/api/text/controls.ts',
   'src/api/text/cells.ts',
   'src/api/text/collection-file.ts',
+  'src/api/rows/',
   'src/api/http/',
   'src/api/text/',
   'src/api/client/',

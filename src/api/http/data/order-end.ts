@@ -12,7 +12,7 @@ import { isPosition } from '../../../../crdts/lists/positions.ts';
 import { ORDER, ORDER_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
 import { indexNotReady } from '../../../core/replica/rules/validation/reader.ts';
 import { registerAt } from '../../../core/schema/row-records.ts';
-import { appliedIn, type LookupSpace } from './rows/lookups.ts';
+import { appliedIn, type LookupSpace } from '../../rows/lookups.ts';
 
 /** For one space. Writers choose the prefixes of collections. */
 const COLLECTIONS_MAX = 128;

@@ -21,7 +21,7 @@ import { editsOfDelete, slicesOf } from '../../../core/schema/deleting.ts';
 import { existsAt, isPurgedAt, registerAt } from '../../../core/schema/row-records.ts';
 import { newId } from '../../../platform/system/row-ids.ts';
 import { soon } from '../../../platform/system/timers.ts';
-import { storedChildren, deleteSourceOf } from '../../http/data/rows/cascade.ts';
+import { storedChildren, deleteSourceOf } from '../../rows/cascade.ts';
 import type { LocalSpace } from '../space/local-space.ts';
 
 /** The notes that are read in one turn of the event loop. */

@@ -12,7 +12,7 @@ import type { TrashFeature } from './feature.ts';
 import type { convertOldTrash } from './old-trash.ts';
 import type { SpaceAccess } from '../../access/contract.ts';
 import type { Write } from '../../../runtime/node/write.ts';
-import { editsOfRowDelete, writeSlices } from '../../http/data/rows/cascade.ts';
+import { editsOfRowDelete, writeSlices } from '../../rows/cascade.ts';
 
 /** How often the schema is compared with the last one, and the old trash is looked through. Each look reads all its notes. */
 const POLL_MS = { schema: 10_000, oldTrash: 60_000 } as const;

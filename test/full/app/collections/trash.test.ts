@@ -456,9 +456,9 @@ describe.each([
     await until(() => bob.has('projects/r'));
     await tablesOf(bob).projects.delete('r');
     await resultOf(tablesOf(bob).projects.restore('r'));
-    await until(() => ann.map('projects/r').get('~trashed') === false);
-    await history.undo();
-    await ann.synced();
+    await until(() => ann.map('projects/r').get('~trashed') === false && tablesOf(ann).projects.get('r') !== undefined);
+    expect(history.undo()?.skipped).toEqual([]);
+    await until(() => tablesOf(member).projects.trashed.get().length > 0);
     expect(tablesOf(member).projects.trashed.get()).toMatchObject([{ row: { name: 'r' } }]);
   });
 

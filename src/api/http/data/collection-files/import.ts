@@ -22,7 +22,7 @@ import { invalidRequest } from '../../request.ts';
 import type { Answer, Call } from '../../route.ts';
 import { checkKey } from '../../server/callers.ts';
 import { catalogOf } from '../catalog.ts';
-import { signatureOf } from '../rows/lookups.ts';
+import { signatureOf } from '../../../rows/lookups.ts';
 import { prepareUniques, RowRelations } from '../rows/relations.ts';
 import { importingStocks, recountedKeys, checkRestarts } from '../stock-import.ts';
 import { batchingHostOf } from '../store-host.ts';

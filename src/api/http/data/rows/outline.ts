@@ -4,7 +4,7 @@ import type { CollectionDescription } from '../../../../core/schema/description.
 import type { Outline } from '../../../types/outline.ts';
 import { invalidRequest } from '../../request.ts';
 import { integer, list, object, oneOf, type Schema, TEXT } from '../../schema.ts';
-import { LOOKUPS_MAX } from './lookups.ts';
+import { LOOKUPS_MAX } from '../../../rows/lookups.ts';
 
 const NAME: Schema = { ...TEXT, maxLength: 1_000 };
 const NAMES = list(NAME, { maxItems: 100 });

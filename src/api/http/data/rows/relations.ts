@@ -29,7 +29,7 @@ import {
   rowsIn,
   type RowSource,
 } from '../../../../core/schema/row-state.ts';
-import { appliedIn, RowLookup, signatureOf, spaceOf } from './lookups.ts';
+import { appliedIn, RowLookup, signatureOf, spaceOf } from '../../../rows/lookups.ts';
 
 export interface RowName {
   readonly collection: DescribedCollection;

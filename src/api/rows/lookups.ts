@@ -11,16 +11,16 @@
  * A lookup is also dropped if more than `CHANGED_MAX` changed rows wait to be read. A collection is *described* if the
  * member has its schema as plain data (src/core/schema/description.ts).
  */
-import { hasPrefix } from '../../../../../crdts/encoding/bytes.ts';
-import { hasCode } from '../../../../../crdts/errors/error.ts';
-import { endOfPrefix, keyPrefixOf, keysPrefix, nameAt, type Path } from '../../../../../crdts/encoding/path.ts';
-import { ID_SUFFIX, isId, suffixOf } from '../../../../../crdts/rows/row-layout.ts';
-import type { Value } from '../../../../../crdts/encoding/value.ts';
-import type { Replica } from '../../../../core/replica/replica.ts';
-import type { DescribedField } from '../../../../core/schema/described-field.ts';
-import { isFilled } from '../../../../core/schema/row-checks.ts';
-import { type RecordSource, registerAt } from '../../../../core/schema/row-records.ts';
-import { canonicalText } from '../list-matching.ts';
+import { hasPrefix, toByteString } from '../../../crdts/encoding/bytes.ts';
+import { hasCode } from '../../../crdts/errors/error.ts';
+import { endOfPrefix, keyPrefixOf, keysPrefix, nameAt, type Path } from '../../../crdts/encoding/path.ts';
+import { ID_SUFFIX, isId, suffixOf } from '../../../crdts/rows/row-layout.ts';
+import type { Value } from '../../../crdts/encoding/value.ts';
+import type { Replica } from '../../core/replica/replica.ts';
+import type { DescribedField } from '../../core/schema/described-field.ts';
+import { isFilled } from '../../core/schema/row-checks.ts';
+import { type RecordSource, registerAt } from '../../core/schema/row-records.ts';
+import { encodeValue } from '../../../crdts/types/register.ts';
 
 /** For all lookups of the process together. An entry takes about 100 bytes. */
 export const ENTRIES_MAX = 1_000_000;
@@ -58,7 +58,7 @@ export function signatureOf(
     const { value } = reading.issue === undefined ? reading : field.toShown(undefined);
     if (!isFilled(value)) return undefined;
     // A transform may return an instance of any class, so objects are compared as they are stored.
-    parts.push(canonicalText(typeof value === 'object' ? (stored ?? null) : (value as Value)));
+    parts.push(toByteString(encodeValue(typeof value === 'object' ? (stored ?? null) : (value as Value))));
   }
   return parts.join();
 }

@@ -7,18 +7,18 @@
  *
  * The caller acts like a device. A child that it may not write stays an orphan.
  */
-import { isMarkPath } from '../../../../../crdts/deletes/mark-path.ts';
-import type { DeleteState } from '../../../../../crdts/deletes/mark.ts';
-import { endOfPrefix, keyPrefixOf, keysPrefix, nameAt, type Path } from '../../../../../crdts/encoding/path.ts';
-import { HearsayError } from '../../../../../crdts/errors/error.ts';
-import type { Edit } from '../../../../../crdts/records/records.ts';
-import { isId } from '../../../../../crdts/rows/row-layout.ts';
-import { indexNotReady } from '../../../../core/replica/rules/validation/reader.ts';
-import type { Belongings } from '../../../../core/schema/belongings.ts';
-import { planCascade, stepsOf } from '../../../../core/schema/cascade.ts';
-import type { Catalog, DescribedReference } from '../../../../core/schema/catalog.ts';
-import { coverIn, type DeleteSource, editsOfDelete, RETENTION_MS, slicesOf } from '../../../../core/schema/deleting.ts';
-import { existsAt, registerAt } from '../../../../core/schema/row-records.ts';
+import { isMarkPath } from '../../../crdts/deletes/mark-path.ts';
+import type { DeleteState } from '../../../crdts/deletes/mark.ts';
+import { endOfPrefix, keyPrefixOf, keysPrefix, nameAt, type Path } from '../../../crdts/encoding/path.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
+import type { Edit } from '../../../crdts/records/records.ts';
+import { isId } from '../../../crdts/rows/row-layout.ts';
+import { indexNotReady } from '../../core/replica/rules/validation/reader.ts';
+import type { Belongings } from '../../core/schema/belongings.ts';
+import { planCascade, stepsOf } from '../../core/schema/cascade.ts';
+import type { Catalog, DescribedReference } from '../../core/schema/catalog.ts';
+import { coverIn, type DeleteSource, editsOfDelete, RETENTION_MS, slicesOf } from '../../core/schema/deleting.ts';
+import { existsAt, registerAt } from '../../core/schema/row-records.ts';
 import {
   cascadingParentsOf,
   isCascading,
@@ -29,9 +29,9 @@ import {
   type RowCollection,
   rowsIn,
   suffixOfReference,
-} from '../../../../core/schema/row-state.ts';
-import { newId } from '../../../../platform/system/row-ids.ts';
-import type { ApiHost, ResolvedWriteOptions, Writes } from '../../../types/hosts.ts';
+} from '../../core/schema/row-state.ts';
+import { newId } from '../../platform/system/row-ids.ts';
+import type { ApiHost, ResolvedWriteOptions, Writes } from '../types/hosts.ts';
 import { RowLookup, signatureOf, spaceOf } from './lookups.ts';
 
 type ReadingHost = Pick<ApiHost, 'entries' | 'scan' | 'nowMs' | 'context'>;
