@@ -117,15 +117,18 @@ export const DELETES: readonly Feature[] = [
       const watchUntil = async (isDone: () => boolean, act?: () => PromiseLike<unknown>): Promise<void> => {
         const items: AsyncIterable<WatchItem> = here.watch(p, { since });
         const acting = act?.();
+        let isListing = false;
         for await (const item of items) {
-          since = item.clock;
-          if (item.type === 'listing-begins') present.clear();
-          if (item.type === 'listing-ends' && isDone()) break;
-          if (!('key' in item)) continue;
-          expect(item.fields).not.toContain('~d');
-          if (!item.fields[0]!.startsWith('~'))
-            present[item.isPresent ? 'add' : 'delete'](`${item.key} ${item.fields[0]}`);
-          if (isDone()) break;
+          // The client's items name their kind in `event`, and not all have a clock.
+          const kind = 'event' in item ? item.event : item.type;
+          since = item.clock ?? since;
+          if (kind === 'listing-begins') present.clear();
+          if ('key' in item) {
+            expect(item.fields).not.toContain('~d');
+            if (!item.fields[0]!.startsWith('~'))
+              present[item.isPresent ? 'add' : 'delete'](`${item.key} ${item.fields[0]}`);
+          } else isListing = kind === 'listing-begins';
+          if (!isListing && isDone()) break;
         }
         await acting;
       };

@@ -44,7 +44,7 @@ function copyWith(number: number): string {
     name.endsWith('.js'),
   );
   // The bundler has inlined the number where it is set, and where it is compared.
-  const places = /(?<=\[NUMBER\]: )\d+|\d+(?=\) throw mismatch\()/g;
+  const places = /(?<=\[NUMBER(?:\$\d+)?\]: )\d+|\d+(?=\) throw mismatch\()/g;
   for (const file of scripts.map((name) => join(dir, 'dist/node', name)))
     writeFileSync(file, readFileSync(file, 'utf8').replace(places, String(number)));
   return dir;
