@@ -257,25 +257,27 @@ class RowChecker {
     const state = row.before ?? after;
     if (marking.isTooLate || (state === undefined && actions.includes('restore'))) return PURGED_REASON;
     if (marking.hasMetRestore && state !== undefined) return RESTORED;
-    // Without a row, the marks hide only leftovers, or a seed that has outlived its delete.
-    if (state === undefined || (row.before === null && row.idChange !== undefined && isRemoval(row.idChange)))
-      return true;
+    const others = row.changes.filter(
+      (change) => nameAt(change.path, 0) !== row.key && !this.#isRestoredKey(row, change),
+    );
+    // Without a row, the marks hide only leftovers.
+    if (state === undefined) return others.every(isRemoval) || `${this.#definition.name} ${NO_ROW_REASON}`;
+    const isShown = existsAt(this.#batch.reader.after.recordHost, row.key);
+    // A seed that has outlived a delete counts as deleted, so any user may add it to that delete.
+    const onlyAdds = actions.every((action) => action === 'erase') && others.length === 0;
+    if (onlyAdds && row.before === null && !isShown) return true;
     for (const action of actions) {
       const answer = (action === 'trash' && isLostOrphan(row, this.#batch)) || this.#askDelete(row, state, action);
       if (answer !== true) return answer;
     }
     const asRestore = !actions.includes('restore') || this.#askRestore(row, state, marking);
     if (asRestore !== true) return asRestore;
-    const others = row.changes.filter(
-      (change) => nameAt(change.path, 0) !== row.key && !this.#isRestoredKey(row, change),
-    );
     const goWithRow = !row.existsAfter && others.every(isRemoval);
     const asUpdate =
       others.length === 0 ||
       goWithRow ||
       this.#ask('update', row, { before: state.row, after: state.row, changed: row.namesOf(others) });
     if (asUpdate !== true) return asUpdate;
-    const isShown = existsAt(this.#batch.reader.after.recordHost, row.key);
     if (!isShown || after === undefined) return true;
     // A mark that hides some fields and no `id` is an update.
     const isUpdate = actions.includes('trash') && row.idChange === undefined && row.changed.length > 0;

@@ -189,7 +189,7 @@ export class Purger {
     return this.#roots.size === 0 ? Number.POSITIVE_INFINITY : this.#dueMs;
   }
 
-  /** Call before each commit, so that a repair mostly reaches other replicas together with its cause. */
+  /** Call before each commit. A repair then mostly reaches other replicas with its cause, and purges keep pace with a writer. */
   committing(): void {
     const work = this.#owedWork;
     this.#owedWork = 0;
