@@ -322,7 +322,7 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     patches: [
       [
         'app/collections/collection',
-        'mayExist && this.#table.current(id) !== undefined',
+        'mayExist && this.#table.current(id) !== undefined && isKept()',
         'this.trashed.get().some(({ row }) => row.id === id)',
       ],
     ],
