@@ -10,6 +10,7 @@ import type { Edit } from '../records/records.ts';
 import { restoreValue } from '../records/restore.ts';
 import { rivals } from '../types/register.ts';
 import { turnOn } from '../types/toggle.ts';
+import { refuseWriteOptions } from '../handles/misplaced-options.ts';
 
 /**
  * A key whose handles honour its deadline. After the deadline it reads as empty, and the next write begins a new key without one.
@@ -42,6 +43,7 @@ export class ExpiringKey<W> extends Place<W> {
    * deadlines, the latest wins. Throws `InvalidTtl`, `ClockWrong`, `PathTooLong`.
    */
   expire(ttlMs: number): W {
+    refuseWriteOptions(arguments[1]);
     const atMs = expiryAt(this.spaceHost, { ttlMs });
     if (atMs === 0) throw new HearsayError('InvalidTtl', 'expire needs a number of milliseconds.');
     return this.spaceHost.write(this.has() ? this.#editsToEndAt(atMs) : []);
@@ -49,6 +51,7 @@ export class ExpiringKey<W> extends Place<W> {
 
   /** Removes the deadline, if there is one. That wins over a concurrent `expire`. */
   persist(): W {
+    refuseWriteOptions(arguments[0]);
     return this.spaceHost.write(this.ttlMs() === undefined ? [] : this.#editsToEndAt(0));
   }
 

@@ -47,6 +47,7 @@ import { addToCounter, counterValue, resetCounter } from '../types/counter.ts';
 import { registerConflicts, registerValue, removeRecord, setRegister } from '../types/register.ts';
 import { isOn, turnOn } from '../types/toggle.ts';
 import type { Storable, Value } from '../encoding/value.ts';
+import { refuseWriteOptions } from './misplaced-options.ts';
 
 export {
   type BiasOption,
@@ -115,6 +116,7 @@ export class RegisterHandle<W, T extends Storable<T> = Value> extends Handle<W> 
 
   /** Removes the values that this replica has seen. A concurrent `set` survives. */
   delete(): W {
+    refuseWriteOptions(arguments[0]);
     return this.write(removeRecord(this.path));
   }
 }
@@ -136,16 +138,19 @@ export class CounterHandle<W> extends Handle<W> {
 
   /** Adds `amount` (default 1), which may be negative. Throws `InvalidAmount` if it is not a safe integer. */
   add(amount = 1): W {
+    refuseWriteOptions(arguments[1]);
     return this.write(addToCounter(this.path, amount));
   }
 
   /** Subtracts `amount` (default 1). Throws `InvalidAmount` if it is not a safe integer. */
   subtract(amount = 1): W {
+    refuseWriteOptions(arguments[1]);
     return this.add(-amount);
   }
 
   /** Resets the counter to 0 by cancelling the additions that this replica has seen. Concurrent additions survive. */
   reset(): W {
+    refuseWriteOptions(arguments[0]);
     return this.write(resetCounter(this.path));
   }
 }
@@ -167,6 +172,7 @@ export class FlagHandle<W> extends Handle<W> {
 
   /** Turns the flag off. */
   disable(): W {
+    refuseWriteOptions(arguments[0]);
     return this.write(removalOf(this.path));
   }
 }
@@ -196,11 +202,13 @@ export class SetHandle<W, T extends Storable<T> = Value> extends Handle<W> {
 
   /** Removes `element`. A concurrent `add` survives, unless the set was created with `{ wins: 'off' }`. */
   remove(element: T): W {
+    refuseWriteOptions(arguments[1]);
     return this.write(removalOf(elementPath(this.path, element)));
   }
 
   /** Removes every element that this replica has seen. */
   clear(): W {
+    refuseWriteOptions(arguments[0]);
     return removeUnder(this.spaceHost, this.path);
   }
 
@@ -321,6 +329,7 @@ export class Place<W> extends Opaque {
    * existing elements and flags that use `{ wins: 'off' }`.
    */
   delete(): W {
+    refuseWriteOptions(arguments[0]);
     return deleteUnder(this.spaceHost, this.prefix);
   }
 }
@@ -353,6 +362,7 @@ export class ListItem<W, T extends Storable<T> = Value> extends Place<W> impleme
 
   /** Removes the item from the list. Concurrent writes to the item survive. */
   override delete(): W {
+    refuseWriteOptions(arguments[0]);
     return this.#remove();
   }
 
@@ -406,11 +416,13 @@ export class MapHandle<W> extends Handle<W> {
 
   /** Removes the data of every type that this replica has seen in a field. See `Place.delete`. */
   delete(name: string): W {
+    refuseWriteOptions(arguments[1]);
     return this.field(name).delete();
   }
 
   /** Removes the data that this replica has seen in all fields. */
   clear(): W {
+    refuseWriteOptions(arguments[0]);
     return deleteUnder(this.spaceHost, this.path);
   }
 
@@ -556,6 +568,7 @@ export class Handles<W, H extends Host<W> = Host<W>> extends HostOwner<H> {
    * existing elements and flags that use `{ wins: 'off' }`.
    */
   delete(key: string): W {
+    refuseWriteOptions(arguments[1]);
     return this.key(key).delete();
   }
 

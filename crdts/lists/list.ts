@@ -37,6 +37,7 @@ import type { Edit } from '../records/records.ts';
 import { removeRecord, setRegister } from '../types/register.ts';
 import type { Storable, Value } from '../encoding/value.ts';
 import { Opaque } from '../handles/opaque.ts';
+import { refuseWriteOptions } from '../handles/misplaced-options.ts';
 
 /**
  * A position may use half of the path length that the list's path leaves, and at least this many characters. The other
@@ -303,11 +304,13 @@ export class ListHandle<W, T extends Storable<T>, Item extends ItemLike<T>> exte
    * removed item survive.
    */
   delete(index: number, count = 1): W {
+    refuseWriteOptions(arguments[2]);
     return this.#removeAll(new Set(Array.from(this.#found(index, count), ({ id }) => id)));
   }
 
   /** Removes the item with this id. Does nothing if the item is not in the list. */
   remove(id: string): W {
+    refuseWriteOptions(arguments[1]);
     return this.#removeAll(new Set([id]));
   }
 
@@ -371,6 +374,7 @@ export class ListHandle<W, T extends Storable<T>, Item extends ItemLike<T>> exte
    * there is no item at `from`.
    */
   move(from: number, to: number): W {
+    refuseWriteOptions(arguments[2]);
     const found = this.#known(from);
     return this.#moveInto(found.id, this.#gapAt(to, found));
   }
@@ -380,6 +384,7 @@ export class ListHandle<W, T extends Storable<T>, Item extends ItemLike<T>> exte
    * `id` is not in the list or `other` is malformed.
    */
   moveAfter(id: string, other: string | null): W {
+    refuseWriteOptions(arguments[2]);
     this.#placeOf(id);
     // A move of a missing item would stay under the key forever.
     if (!this.#order.has(id)) throw new HearsayError('ItemUnknown', `The list has no item with id ${id}.`, { id });
@@ -404,6 +409,7 @@ export class ListHandle<W, T extends Storable<T>, Item extends ItemLike<T>> exte
 
   /** Removes every item that this replica has seen. Ordinary fields and documents in the same map are kept. */
   clear(): W {
+    refuseWriteOptions(arguments[0]);
     return removeFields(this.spaceHost, this.path, 'list');
   }
 }

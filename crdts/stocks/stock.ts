@@ -5,6 +5,7 @@ import type { Completion, Host, ReserveOptions, StockManager } from '../handles/
 import type { Path } from '../encoding/path.ts';
 import { checkedAmount, Ledger } from './stock-ledger.ts';
 import { isShareholder } from './stock-path.ts';
+import { refuseWriteOptions } from '../handles/misplaced-options.ts';
 
 export interface TakeOptions {
   /**
@@ -77,6 +78,7 @@ export class StockHandle<W> extends Opaque {
    * a whole number from 0.
    */
   add(amount: number): W {
+    refuseWriteOptions(arguments[1]);
     const writer = this.#writer;
     return this.#host.write(this.#ledger.add(writer, amount, this.#manager.receiver?.(this.path)));
   }
@@ -89,6 +91,7 @@ export class StockHandle<W> extends Opaque {
    * `ShareTooSmall`. Throws `InvalidAmount`.
    */
   take(amount = 1, { hasHappened }: TakeOptions = {}): W {
+    refuseWriteOptions(arguments[1]);
     return taking(this.#host, () => this.#take(amount, hasHappened === true));
   }
 
@@ -104,6 +107,7 @@ export class StockHandle<W> extends Opaque {
    * if needed. Members refuse it from a leaf, unless the same batch creates the stock.
    */
   allowShortfall(): W {
+    refuseWriteOptions(arguments[0]);
     const writer = this.#writer;
     return this.#host.write(this.#ledger.allowShortfall(writer));
   }
@@ -114,6 +118,7 @@ export class StockHandle<W> extends Opaque {
    * `allowsShortfall`, a lower count fails like `take`.
    */
   recount(amount: number): W {
+    refuseWriteOptions(arguments[1]);
     return taking(this.#host, () => {
       const ledger = this.#ledger;
       const excess = Number(ledger.amount - BigInt(checkedAmount(amount)));
@@ -128,6 +133,7 @@ export class StockHandle<W> extends Opaque {
    * `SoldOut`, `ShareTooSmall`, `InvalidAmount`, `InvalidOption`.
    */
   give(holder: string, amount: number): W {
+    refuseWriteOptions(arguments[2]);
     if (!isShareholder(holder))
       throw new HearsayError('InvalidOption', `${String(holder)} is not the id of a holder.`, { option: 'holder' });
     const writer = this.#writer;

@@ -58,13 +58,12 @@ import {
   planOfSum,
   type QueryOptions,
   type QueryPlan,
-  whereIn,
+  checkIsOptions,
 } from './queries/query-plan.ts';
 import { Readings } from './reading/readings.ts';
 import { isRemote, type Remote, RemoteCollection } from './remote/remote-collection.ts';
 import type { Problem, TrashedRow } from './reading/rows.ts';
 import type { Table } from './reading/table.ts';
-import { warnOfUndefined } from './queries/undefined-filter.ts';
 import { type Duplicate, claimantsOf, liveDuplicates } from './relations/unique.ts';
 import { deletionsKeeping, overLeftovers } from '../../../crdts/rows/leftovers.ts';
 import { unclaimedIn } from '../local/unclaimed.ts';
@@ -81,6 +80,7 @@ import {
 import { randomNumber } from '../../platform/system/row-ids.ts';
 import { editsOfMerge } from './reading/rival-inserts.ts';
 import { unrecorded } from '../live/unrecorded.ts';
+import { refuseWriteOptions } from '../../../crdts/handles/misplaced-options.ts';
 
 const collections = new WeakMap<object, WeakMap<Definition, object>>();
 
@@ -173,7 +173,7 @@ export class Collection<F extends Fields> extends Opaque {
   readonly query = <I extends Include = Nothing>(
     options: QueryOptions<F> & Including<I> = {},
   ): Query<RowWith<F, I>> => {
-    warnOfUndefined(this.definition, whereIn(options));
+    checkIsOptions(options);
     return this.#readable.values.get(`query ${keyOfQuery(options)}`, () => {
       const { include, ...rest } = options;
       const sorted = this.#sorted(planOf(this.definition, rest as QueryOptions<Fields>));
@@ -183,7 +183,6 @@ export class Collection<F extends Fields> extends Opaque {
 
   /** Like `query`, but the live value also has the cursor of the next page. Throws `InvalidOption`. */
   readonly page = <I extends Include = Nothing>(options: PageOptions<F> & Including<I>): Live<Page<RowWith<F, I>>> => {
-    warnOfUndefined(this.definition, options?.where);
     return this.#readable.values.get(`page ${keyOfQuery(options)}`, () => {
       const { include, ...rest } = options ?? {};
       const sorted = this.#sorted(planOfPage(this.definition, rest as PageOptions<Fields>));
@@ -194,7 +193,7 @@ export class Collection<F extends Fields> extends Opaque {
 
   /** Returns the live number of matching rows. Equal options give the same object. Throws `InvalidOption`. */
   readonly count = (options: CountOptions<F> = {}): Live<number> => {
-    warnOfUndefined(this.definition, whereIn(options));
+    checkIsOptions(options);
     return this.#readable.values.get(`count ${keyOfQuery(options)}`, () => {
       const plan = planOfCount(this.definition, options as CountOptions<Fields>);
       return liveCount(this.#table, plan, this.#indexes.finderOf(plan, 'ids'));
@@ -206,7 +205,7 @@ export class Collection<F extends Fields> extends Opaque {
    * rounded once to a number, so it is the same on every device. Equal options give the same object. Throws `InvalidOption`.
    */
   readonly sum = (name: NumberName<F>, options: CountOptions<F> = {}): Live<number> => {
-    warnOfUndefined(this.definition, whereIn(options));
+    checkIsOptions(options);
     return this.#readable.values.get(`sum ${keyOfQuery([name, options])}`, () => {
       const plan = planOfSum(this.definition, name, options as CountOptions<Fields>);
       return liveSum(this.#table, plan, this.#indexes.finderOf(plan, 'ids'), name);
@@ -218,7 +217,6 @@ export class Collection<F extends Fields> extends Opaque {
     { include, ...options }: QueryOptions<F> & Including<I>,
     countMax: number,
   ): Live<LoadedRows<RowWith<F, I>>> {
-    warnOfUndefined(this.definition, options.where);
     const plan = planOf(this.definition, options as QueryOptions<Fields>);
     const rows = liveLoadedRows(this.#sorted({ ...plan, limit: plan.limit + 1 }), plan, countMax);
     return (this.includes(include)?.within(rows) ?? rows) as Live<LoadedRows<RowWith<F, I>>>;
@@ -231,7 +229,7 @@ export class Collection<F extends Fields> extends Opaque {
 
   /** Internal: use `queryAcross`. */
   sorted(options: QueryOptions<F>): Sorted {
-    warnOfUndefined(this.definition, whereIn(options));
+    checkIsOptions(options);
     return this.#sorted(planOf(this.definition, options as QueryOptions<Fields>));
   }
 
@@ -322,6 +320,7 @@ export class Collection<F extends Fields> extends Opaque {
    * `ItemUnknown`, `InvalidOption`, and the errors of any write.
    */
   readonly insert = (values: Input<F>, placement: Placement = {}): Write & { readonly id: string } => {
+    refuseWriteOptions(placement);
     const after = afterIn(placement);
     const { definition } = this;
     const { id, isProvided } = idToInsert(definition, values);
@@ -374,7 +373,8 @@ export class Collection<F extends Fields> extends Opaque {
    * A stock takes only `{ add }` or `{ take }`. A take may ask other replicas, and fails like that of a stock's handle:
    * with `SoldOut` also if there is no such row. Nothing is written then.
    */
-  readonly update = (id: string, changes: Patch<F>): Write => {
+  readonly update = (id: string, changes: Patch<F>, ...rest: []): Write => {
+    refuseWriteOptions(rest.at(0));
     const target = this.targetOf(id);
     return this.#update(target, changes, updateEdits(this.definition, target, changes));
   };
@@ -383,7 +383,8 @@ export class Collection<F extends Fields> extends Opaque {
    * Like `update`, but ends the conflict of each given field, also if its value is the shown one. With `id`, it accepts the merge of
    * concurrent inserts. That is a write of its own, and no undo step.
    */
-  readonly resolve = (id: string, choices: Patch<F> & { readonly id?: string }): Write => {
+  readonly resolve = (id: string, choices: Patch<F> & { readonly id?: string }, ...rest: []): Write => {
+    refuseWriteOptions(rest.at(0));
     const target = this.targetOf(id);
     const write = this.#update(target, choices, resolveEdits(this.#table, target, choices));
     const merge = ID in choices ? editsOfMerge(this.#table, id) : [];
@@ -396,6 +397,7 @@ export class Collection<F extends Fields> extends Opaque {
 
   /** Moves a row in the manual order. Does nothing if there is no such row. Throws `ItemUnknown`, `InvalidOption`. */
   readonly move = (id: string, placement: Placement): Write => {
+    refuseWriteOptions(placement);
     const after = afterIn(placement);
     this.#readable.titles.keep(id);
     return this.#edit(id, after === id || !this.#table.exists(id) ? [] : this.#place(id, after));
@@ -406,7 +408,8 @@ export class Collection<F extends Fields> extends Opaque {
    * hides only what this store has, and `restore` brings that back until the retention ends. Does nothing if there is no such row.
    * Throws the errors of any write.
    */
-  readonly delete = (id: string): Write => {
+  readonly delete = (id: string, ...rest: []): Write => {
+    refuseWriteOptions(rest.at(0));
     if (!this.#readable.table.canHave(id)) return this.#host.write([]);
     this.#parts.titles.keep(id);
     return deleteRow(this.#host, this.#parts, id);
@@ -416,7 +419,10 @@ export class Collection<F extends Fields> extends Opaque {
    * Takes a row out of the trash, with all that went with it. Does nothing if the row is shown. Throws `NotFound` if it was purged, has
    * gone with its parent or never existed, `InvalidRow` if its parent is missing or a unique value is taken, and the errors of any write.
    */
-  readonly restore = (id: string): Write => restoreFromTrash(this.#host, this.#readable, id);
+  readonly restore = (id: string, ...rest: []): Write => {
+    refuseWriteOptions(rest.at(0));
+    return restoreFromTrash(this.#host, this.#readable, id);
+  };
 
   /**
    * Erases a deleted row now, with its documents and files. Members erase its children after the grace period, or at once with

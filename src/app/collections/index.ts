@@ -30,7 +30,7 @@ export {
   storedAs,
   unique,
 } from './schema/fields.ts';
-export { type Filter, has, isEmpty, type Match, not, oneOf, startsWith } from './queries/filter.ts';
+export { anything, type Filter, has, isEmpty, type Match, not, oneOf, startsWith } from './queries/filter.ts';
 export {
   childCount,
   children,

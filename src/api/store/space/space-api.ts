@@ -27,6 +27,7 @@ import type { Reclaimed, ReclaimOptions } from '../../types/stock.ts';
 import { withShares } from './taking.ts';
 import { HearsayError } from '../../../../crdts/errors/error.ts';
 import type { WritingHost } from './store-host.ts';
+import { refuseWriteOptions } from '../../../../crdts/handles/misplaced-options.ts';
 
 type ReadMethods = 'watch' | 'refresh' | 'copies' | 'inspect' | 'export' | 'backup' | 'status' | 'watchStatus';
 type WriteMethods = 'with' | 'session' | 'flush' | 'import' | 'share' | 'reclaimStock';
@@ -106,6 +107,7 @@ export class SpaceApi extends Handles<Write, WritingHost> {
    * `BatchTooLarge` above 10,000 operations or 8 MiB, `BatchNotSynchronous`, and any error of a single write.
    */
   batch(compose: (store: this) => unknown): Write {
+    refuseWriteOptions(arguments[1]);
     return this.#backend.host.batch(() => compose(this));
   }
 
@@ -151,6 +153,7 @@ export class SpaceApi extends Handles<Write, WritingHost> {
    * The key of a row is deleted as by its collection, if this store has used that, or is a member whose schema has it.
    */
   override delete(key: string): Write {
+    refuseWriteOptions(arguments[1]);
     return super.delete(key);
   }
 
@@ -368,6 +371,8 @@ export class SpaceApi extends Handles<Write, WritingHost> {
   /**
    * Closes the store: commits pending writes, says goodbye to peers and releases the storage. New writes throw
    * `StorageClosed`. Rejects if the last commit fails, but still releases everything. Idempotent.
+   *
+   * A leaf in memory first uploads its writes, and rejects with `WritesUnsent` if no member takes them.
    */
   close(): Promise<void> {
     return this.#backend.close();

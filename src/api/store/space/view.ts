@@ -11,6 +11,7 @@ import type { ResolvedWriteOptions } from '../../types/hosts.ts';
 import type { WritingHost } from './store-host.ts';
 import { unlessRepeated } from './taking.ts';
 import { ScopedHost } from './scoped-host.ts';
+import { refuseWriteOptions } from '../../../../crdts/handles/misplaced-options.ts';
 
 /** What a write requires beyond local durability. */
 export interface WriteOptions {
@@ -68,11 +69,13 @@ export class View extends Handles<Write, ScopedHost> {
 
   /** Like `Store.batch`, with this view's write options. */
   batch(compose: (view: this) => unknown): Write {
+    refuseWriteOptions(arguments[1]);
     return unlessRepeated(this.spaceHost, this.#writeOptions, () => this.#batch(compose));
   }
 
   /** Like `Store.withStock`, with this view's write options. */
   withStock(compose: (view: this) => unknown): Write {
+    refuseWriteOptions(arguments[1]);
     return this.spaceHost.taking(() => this.#batch(compose));
   }
 

@@ -15,7 +15,7 @@ import { type Include, type Including, type Nothing, plansOfInclude, type RowWit
 import type { Includes } from './includes.ts';
 import type { Sorted } from './query.ts';
 import { keyOfQuery } from './query-key.ts';
-import { planOf, type QueryOptions, type QueryPlan, whereIn } from './query-plan.ts';
+import { planOf, type QueryOptions, type QueryPlan, checkIsOptions } from './query-plan.ts';
 import type { ValidRow } from './row-list.ts';
 import type { AnyRow } from '../reading/rows.ts';
 import { compareRaw, invalidOption } from './sorting.ts';
@@ -59,7 +59,8 @@ export function queryAcross<F extends Fields, I extends Include = Nothing>(
   return values.get(`all ${keyOfQuery(listed)} ${key}`, () => {
     // The options are checked even if the list is empty.
     const { include = {}, ...rest } = given;
-    const plan = planOf(definition, { ...rest, where: whereIn(given) });
+    checkIsOptions(given);
+    const plan = planOf(definition, rest);
     plansOfInclude(definition, include);
     // A query over another list reuses the parts of the spaces that stay.
     const partOf = (space: Space): Part =>

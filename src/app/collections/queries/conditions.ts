@@ -10,12 +10,12 @@ import { Filter } from './filter.ts';
 import { checkName, type Compare, compareRaw, invalidOption, isRaw, rankOf, RANKS } from './sorting.ts';
 import { cannotHold, checkBound, isMisused } from '../schema/value-kinds.ts';
 
-/** A bound that is undefined is left out. */
+/** A bound that is undefined throws `InvalidOption`. To skip one, pass `anything()`. */
 export interface Range<T = unknown> {
-  readonly gt?: T | undefined;
-  readonly gte?: T | undefined;
-  readonly lt?: T | undefined;
-  readonly lte?: T | undefined;
+  readonly gt?: T | Filter<'anything'>;
+  readonly gte?: T | Filter<'anything'>;
+  readonly lt?: T | Filter<'anything'>;
+  readonly lte?: T | Filter<'anything'>;
 }
 
 export interface Condition {
@@ -48,6 +48,12 @@ export function columnIn(definition: Shape, option: string, name: string): Colum
   return definition.columns.get(name) ?? ID_COLUMN;
 }
 
+/** Such a value is mostly a variable that is not set, and to skip it would show other people's rows. */
+export const undefinedFilter = (option: string, advice = ''): Error =>
+  invalidOption(
+    `${option} is undefined. To skip this filter, pass anything(), as in \`value ?? anything()\`.${advice}`,
+  );
+
 // ---------------------------------------------------------------- where
 
 /** Returns the conditions of one field of `where`. Undefined matches only itself. Throws `InvalidOption`. */
@@ -56,6 +62,8 @@ export function conditionsOf(column: Column, match: unknown): Condition[] {
   const { name } = column;
   const { operator, operand } = match as Filter;
   switch (operator) {
+    case 'anything':
+      return [];
     case 'oneOf':
       return [anyOf(column, operand as unknown[])];
     case 'not': {
@@ -149,17 +157,23 @@ const IS_INSIDE: Readonly<Record<string, (order: number) => boolean>> = {
   lte: (order) => order <= 0,
 };
 
+const isAnything = (value: unknown): boolean => value instanceof Filter && value.operator === 'anything';
+
 /** Throws `InvalidOption`. */
 export function boundsOf(definition: Shape, range: object, compareValues: Compare<unknown>): Condition[] {
   if (typeof range !== 'object') throw invalidOption('range must be an object, such as { rank: { gte: 1 } }.');
-  return Object.entries(range).flatMap(([name, bounds = {}]: [string, unknown]) => {
+  return Object.entries(range).flatMap(([name, bounds]: [string, unknown]) => {
     const column = columnIn(definition, 'range', name);
+    if (bounds === undefined) throw undefinedFilter(`range.${name}`);
+    if (isAnything(bounds)) return [];
     const malformed = (): Error => invalidOption(`range.${name} must be an object with gt, gte, lt or lte.`);
-    if (typeof bounds !== 'object' || bounds === null || bounds instanceof Date) throw malformed();
+    if (typeof bounds !== 'object' || bounds === null || bounds instanceof Date || bounds instanceof Filter)
+      throw malformed();
     const compare = isRaw(name) ? compareRaw : compareValues;
     return Object.entries(bounds).flatMap(([operator, value]: [string, unknown]): Condition[] => {
       if (!Object.hasOwn(IS_INSIDE, operator)) throw malformed();
-      if (value === undefined) return [];
+      if (value === undefined) throw undefinedFilter(`range.${name}.${operator}`);
+      if (isAnything(value)) return [];
       if (column.type === 'set')
         throw invalidOption(`range.${name} is a set, which has no order. Use where with has().`);
       const rank = rankOf(value);

@@ -2,9 +2,9 @@
 import { Opaque } from '../../../../crdts/handles/opaque.ts';
 import { HearsayError } from '../../../../crdts/errors/error.ts';
 
-type Operator = 'oneOf' | 'not' | 'isEmpty' | 'startsWith' | 'has';
+type Operator = 'oneOf' | 'not' | 'anything' | 'isEmpty' | 'startsWith' | 'has';
 
-/** The result of `oneOf`, `not`, `isEmpty`, `startsWith` or `has`. It is a class, so that no stored value can pass for one. */
+/** The result of `oneOf`, `not`, `anything`, `isEmpty`, `startsWith` or `has`. It is a class, so that no stored value can pass for one. */
 export class Filter<Name extends Operator = Operator, Operand = unknown> extends Opaque {
   readonly operator: Name;
   readonly #operand: Operand;
@@ -26,6 +26,7 @@ export type Match<T> =
   | T
   | Filter<'oneOf', readonly Match<T>[]>
   | Filter<'not', Match<T>>
+  | Filter<'anything', undefined>
   | Filter<'isEmpty', undefined>
   | (T extends string ? Filter<'startsWith', string> : never)
   | (T extends readonly (infer Element)[] ? Filter<'has', readonly Match<Element>[]> : never);
@@ -46,6 +47,9 @@ export function not<const T>(match: T): Filter<'not', T> {
   check(arguments.length === 1, 'not() takes one value or filter. For several, use not(oneOf([…])).');
   return new Filter('not', match);
 }
+
+/** Matches every row. It makes a filter or a bound optional, as in `{ owner: chosen ?? anything() }`. */
+export const anything = (): Filter<'anything', undefined> => new Filter('anything', undefined);
 
 /** Matches undefined, null, empty text, and an empty set or array. Throws `InvalidOption`. */
 export function isEmpty(): Filter<'isEmpty', undefined> {

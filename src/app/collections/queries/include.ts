@@ -1,9 +1,15 @@
 /** The option `include` of a query: what it adds to each row, and the types that follow. includes.ts keeps the values live. */
 import { type Definition, type Reference, isDefinition } from '../schema/definition.ts';
 import type { Fields, Flat, Row } from '../schema/fields.ts';
-import { type CountOptions, planOf, planOfCount, type QueryOptions, type QueryPlan, whereIn } from './query-plan.ts';
+import {
+  type CountOptions,
+  planOf,
+  planOfCount,
+  type QueryOptions,
+  type QueryPlan,
+  checkIsOptions,
+} from './query-plan.ts';
 import { invalidOption } from './sorting.ts';
-import { warnOfUndefined } from './undefined-filter.ts';
 
 /** The result of `parent`, `children` or `childCount`. It is plain data, so equal ones share a query. */
 export interface Inclusion<T = unknown> {
@@ -77,7 +83,7 @@ export function plansOfInclude(own: Definition, include: Include): IncludePlan[]
     const [unknown] =
       kind === 'parent' ? Object.keys(rest) : kind === 'children' ? [rest.after && 'after'] : [inner && 'include'];
     if (unknown !== undefined) throw invalidOption(`${kind}() has no option ${unknown}.`);
-    warnOfUndefined(definition, whereIn(options as QueryOptions<Fields>));
+    checkIsOptions(options);
     return {
       name,
       kind,

@@ -1,5 +1,13 @@
 /** Checks the options of a query, and turns them into a filter and an order. Stores and clients share it. */
-import { boundsOf, columnIn, type Condition, conditionsOf, meetsAll, type Range } from './conditions.ts';
+import {
+  boundsOf,
+  columnIn,
+  type Condition,
+  conditionsOf,
+  meetsAll,
+  type Range,
+  undefinedFilter,
+} from './conditions.ts';
 import type { Definition } from '../schema/definition.ts';
 import type { Fields, Row } from '../schema/fields.ts';
 import { Filter, type Match } from './filter.ts';
@@ -24,15 +32,12 @@ import { cannotHold, checkMatch } from '../schema/value-kinds.ts';
 
 export interface CountOptions<F extends Fields> {
   /**
-   * For each field, the value that it must equal or a filter such as `oneOf`. Undefined matches anything, and is warned of in
-   * development. Or a function, whose result must depend only on the row.
+   * For each field, the value that it must equal or a filter such as `oneOf`. Undefined throws `InvalidOption`: to skip a field, pass
+   * `anything()`. Or a function, whose result must depend only on the row.
    */
-  readonly where?:
-    | { readonly [N in keyof Row<F>]?: Match<Row<F>[N]> | undefined }
-    | ((row: Row<F>) => boolean)
-    | undefined;
+  readonly where?: { readonly [N in keyof Row<F>]?: Match<Row<F>[N]> } | ((row: Row<F>) => boolean) | undefined;
   /** The bounds of fields, as in `{ due: { gte: monday, lt: friday } }`. A value of another kind, or none, is outside them. */
-  readonly range?: { readonly [N in keyof Row<F>]?: Range<NonNullable<Row<F>[N]>> | undefined } | undefined;
+  readonly range?: { readonly [N in keyof Row<F>]?: Range<NonNullable<Row<F>[N]>> | Filter<'anything'> } | undefined;
   /**
    * What a user has typed. Each of its words must begin a word in one of the definition's `search` fields, ignoring case
    * and accents. Blank text matches every row.
@@ -80,9 +85,8 @@ export interface QueryPlan {
 }
 
 /** Throws `InvalidOption` for a function in place of the options, which would match every row. */
-export function whereIn<Where>(options: { readonly where?: Where }): Where | undefined {
+export function checkIsOptions(options: object): void {
   if (typeof options === 'function') throw invalidOption('Pass a function as the option where: { where: (row) => … }.');
-  return options.where;
 }
 
 /** Throws `InvalidOption`. */
@@ -188,7 +192,8 @@ function filtersOf(definition: Definition, where: object): Condition[] {
     throw invalidOption('where must be an object with one entry per field, or a function.');
   return Object.entries(where).flatMap(([name, match]: [string, unknown]) => {
     const column = columnIn(definition, 'where', name);
-    if (match === undefined) return [];
+    if (match === undefined)
+      throw undefinedFilter(`where.${name}`, ' To find the rows without a value, pass isEmpty().');
     const conditions = conditionsOf(column, match);
     checkMatch(column, match);
     return conditions;

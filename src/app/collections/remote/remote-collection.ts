@@ -34,7 +34,7 @@ import {
   planOfPage,
   planOfSum,
   type QueryOptions,
-  whereIn,
+  checkIsOptions,
 } from '../queries/query-plan.ts';
 import { canHave } from '../relations/relations.ts';
 import { RemoteRelations } from './remote-relations.ts';
@@ -42,7 +42,6 @@ import { RemoteTable } from './remote-table.ts';
 import { snapshotOfOptions, snapshotOfRow } from './snapshot.ts';
 import type { Problem, TrashedRow } from '../reading/rows.ts';
 import { ExactSum } from '../queries/sum.ts';
-import { warnOfUndefined } from '../queries/undefined-filter.ts';
 import type { Duplicate } from '../relations/unique.ts';
 import { checkNumber } from '../../../../crdts/handles/interface-number.ts';
 import type {
@@ -139,7 +138,7 @@ export class RemoteCollection<F extends Fields> extends Opaque {
     query: QueryOptions<F> & Including<I> = {},
     options?: ListOptions,
   ): Promise<readonly RowWith<F, I>[]> => {
-    warnOfUndefined(this.definition, whereIn(query));
+    checkIsOptions(query);
     const { include = {}, ...rest } = query;
     const [plan, includes] = [
       planOf(this.definition, rest as QueryOptions<Fields>),
@@ -157,7 +156,6 @@ export class RemoteCollection<F extends Fields> extends Opaque {
     query: PageOptions<F> & Including<I>,
     options?: ListOptions,
   ): Promise<Page<RowWith<F, I>>> => {
-    warnOfUndefined(this.definition, query?.where);
     const { include = {}, ...rest } = query ?? {};
     const [plan, includes] = [
       planOfPage(this.definition, rest as PageOptions<Fields>),
@@ -169,7 +167,7 @@ export class RemoteCollection<F extends Fields> extends Opaque {
 
   /** Returns the number of matching rows. It reads like `query`, but no rows if an index decides the filter. */
   readonly count = async (query: CountOptions<F> = {}, options?: ListOptions): Promise<number> => {
-    warnOfUndefined(this.definition, whereIn(query));
+    checkIsOptions(query);
     const plan = planOfCount(this.definition, query as CountOptions<Fields>);
     let count = 0;
     await this.#table.forEach(this.#rows, plan, options, () => count++);
@@ -178,7 +176,7 @@ export class RemoteCollection<F extends Fields> extends Opaque {
 
   /** Returns the sum of a field over the matching rows, as `Collection.sum` does. It reads like `count`. */
   readonly sum = async (name: NumberName<F>, query: CountOptions<F> = {}, options?: ListOptions): Promise<number> => {
-    warnOfUndefined(this.definition, whereIn(query));
+    checkIsOptions(query);
     const plan = planOfSum(this.definition, name, query as CountOptions<Fields>);
     const sum = new ExactSum();
     await this.#table.forEach(this.#rows, plan, options, ({ row }) => sum.add(row[name]));

@@ -12,6 +12,7 @@ import {
   ref,
   type RowsAcross,
   set,
+  anything,
 } from '../../../../src/app/collections/index.ts';
 import type { Live } from '../../../../src/app/live/index.ts';
 import { open as openTab } from '../../../../src/browser/open.ts';
@@ -86,7 +87,7 @@ test('it equals a plain evaluation over arrays while rows change, and unchanged 
           definition,
           {
             where: tag === undefined ? {} : { tags: has(tag) },
-            range: { rank: { gte: least } },
+            range: { rank: { gte: least ?? anything() } },
             orderBy: order === 'function' ? (a, b) => sign * (a.rank - b.rank) : [order, sign === 1 ? 'asc' : 'desc'],
             limit,
           },

@@ -2,7 +2,7 @@
 import { type } from 'arktype';
 import fc from 'fast-check';
 import * as v from 'valibot';
-import { describe, expect, test, vi } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { z } from 'zod';
 import {
   asInput,
@@ -16,7 +16,7 @@ import {
 import type { Validator } from '../../../../src/app/collections/schema/validator.ts';
 import type { Store, Value } from '../../../../src/index.ts';
 import { openPair } from '../../../support/features/pair.ts';
-import { afterEachTidy, codeThrown, later, openStore } from '../../../support/stores.ts';
+import { afterEachTidy, codeThrown, openStore } from '../../../support/stores.ts';
 
 afterEachTidy();
 
@@ -391,17 +391,4 @@ test('an update that names only a conflicting or invalid field writes the shown 
   expect(here.problems.get()).toHaveLength(1);
   void here.update('x', { labels: undefined });
   expect(here.problems.get()).toEqual([]);
-});
-
-test('undefined in where is warned of once per place, and not in production', async () => {
-  const warn = vi.spyOn(console, 'warn').mockImplementation(() => {});
-  later(() => void vi.unstubAllEnvs());
-  const { query } = collection(await inMemory(), defineCollection('c', { owner: '' }));
-  for (let i = 0; i < 3; i++) query({ where: { owner: undefined }, limit: i });
-  query({ where: { owner: 'ann' } });
-  expect(warn.mock.calls).toEqual([[expect.stringMatching(/where\.owner is undefined[^]*shown-values\.test/)]]);
-  query({ where: { owner: undefined } });
-  vi.stubEnv('NODE_ENV', 'production');
-  query({ where: { owner: undefined } });
-  expect(warn).toHaveBeenCalledTimes(2);
 });

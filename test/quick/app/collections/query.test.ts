@@ -1,7 +1,14 @@
 /** Live queries on a collection. */
 import fc from 'fast-check';
 import { expect, test, vi } from 'vitest';
-import { collection, counter, defineCollection, field, type RowOf } from '../../../../src/app/collections/index.ts';
+import {
+  collection,
+  counter,
+  defineCollection,
+  field,
+  type RowOf,
+  anything,
+} from '../../../../src/app/collections/index.ts';
 import { runs } from '../../../support/effort.ts';
 import { openPair } from '../../../support/features/pair.ts';
 import { afterEachTidy, codeThrown, later, openStore } from '../../../support/stores.ts';
@@ -19,13 +26,17 @@ test('filters, sorts as people expect, and limits', async () => {
   expect(ids({ orderBy: 'title' })).toBe('2013');
   expect(ids({ where: { done: false }, orderBy: ['title', 'desc'], limit: 2 })).toBe('10');
   expect(ids({ orderBy: [['votes', 'desc'], 'due'] })).toBe('3102');
-  expect(ids({ where: { due: new Date(8), done: undefined } })).toBe('2');
+  expect(ids({ where: { due: new Date(8), done: anything() } })).toBe('2');
+  expect(ids({ range: { votes: { gte: 1, lt: anything() }, due: anything() } })).toBe('13');
   expect(ids({ where: ({ title }) => title.includes('e'), orderBy: (a, b) => a.title.length - b.title.length })).toBe(
     '321',
   );
   expect(c.query({ where: { done: true }, limit: 1 })).toBe(c.query({ limit: 1, where: { done: true } }));
   for (const bad of [
     { where: { titel: 1 } },
+    { where: { title: undefined } },
+    { range: { votes: undefined } },
+    { range: { votes: { lt: undefined } } },
     { orderBy: 'x' },
     { orderBy: [['title', 'up']] },
     { limit: -1 },

@@ -1,0 +1,17 @@
+/**
+ * The client takes `w` and the like as the last argument of a write, and a store takes them in `with`. Plain JavaScript can
+ * mix the two up. If a store ignored such an argument, a retry would count twice, and a write for three members would resolve on one.
+ */
+import { HearsayError } from '../errors/error.ts';
+
+const WRITE_OPTIONS = ['w', 'operationId', 'idempotencyKey', 'timeoutMs', 'signal', 'sloppy'];
+
+/** Throws `InvalidOption` if `argument` has a write option. Anything else passes, such as the index that `forEach` adds. */
+export function refuseWriteOptions(argument: unknown): void {
+  if (typeof argument !== 'object' || argument === null) return;
+  const option = WRITE_OPTIONS.find((name) => Reflect.get(argument, name) !== undefined);
+  if (option === undefined) return;
+  const name = option === 'idempotencyKey' ? 'operationId' : option;
+  const text = `This call has no option ${option}. Write through store.with({ ${name} }) instead.`;
+  throw new HearsayError('InvalidOption', text, { option });
+}
