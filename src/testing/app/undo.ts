@@ -187,8 +187,9 @@ export class UndoCheck {
       if (stray === undefined) return { batch, kind: 'file', fileKeys };
       throw violation(4, `The undo must revert ${certain?.batch.name}, but it changes the file ${stray}.`);
     }
-    // An undo ends at a step whose row is purged, to tell the user.
-    if (batch === undefined && write?.skipped.length && above.length > 0) {
+    // An undo ends at a step that cannot be reverted. That may be one which this check does not keep, such as an upload.
+    const isOfCertain = (key: string): boolean => certain?.changes.some((change) => change.key === key) === true;
+    if (batch === undefined && write !== undefined && (above.length > 0 || !write.skipped.some(isOfCertain))) {
       for (const step of above) step.isOpen = true;
       this.#openBeside(above.flatMap(({ changes }) => changes));
       return { batch, kind: 'open', fileKeys };

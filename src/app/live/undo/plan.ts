@@ -87,8 +87,6 @@ export class Plan {
   readonly documents: DeletedDocument[] = [];
   readonly stocks: readonly StockChange[];
   readonly rows: RowReversals;
-  /** A row that the step deleted cannot return, because it is purged, or its retention is over, or its parent is deleted. */
-  hasLostRow = false;
   /** The other writers' events whose values return. The undo depends on them, as another tab's may still be refused. */
   readonly origins: readonly Dot[];
   /** The changes that are left alone. */
@@ -446,7 +444,6 @@ export class Plan {
     const isOvertaken = own ? hiding.flatMap(idsOf).some((each) => !listed.includes(each)) : ids.length > 0;
     if (isOvertaken) return [];
     if (id && hiding.every((each) => each.parent === undefined && isRestorable(each))) return hiding;
-    this.hasLostRow ||= !isShown(host, row.path);
     return [];
   }
 

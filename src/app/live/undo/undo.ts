@@ -94,7 +94,7 @@ export interface UndoOptions {
 
 /** The write of an undo or redo. */
 export interface UndoWrite extends Write {
-  /** The keys in which something was left as it is, in this step or in later ones that could not be reverted at all. */
+  /** The keys in which something was left as it is, because somebody else has changed it since. */
   readonly skipped: readonly string[];
 }
 
@@ -176,11 +176,11 @@ export class UndoHistory extends Opaque {
   }
 
   /**
-   * Reverts the latest step. A step that others have overwritten entirely is dropped, and the one before it is reverted
-   * instead. Returns undefined if nothing is left to revert. Throws the errors of any write, and then keeps the step.
+   * Reverts the latest step. If others have overwritten all of it, it drops the step, writes nothing and lists the keys in
+   * `skipped`. Returns undefined if no step is left. Throws the errors of any write, and then keeps the step.
    * That includes `SoldOut` and `ShareTooSmall`, if it has to take more from a stock than this replica's share.
    * Throws `InvalidRow` if a deleted row cannot return, because its parent is missing or a unique value is taken. That
-   * step is dropped, and the row stays in the trash. A row that is purged is listed in `skipped`, also if nothing else is written.
+   * step is dropped, and the row stays in the trash. A row that is purged is listed in `skipped`.
    * The write rejects if a file cannot be brought back: with `FileUnavailable` if its contents are gone.
    */
   readonly undo = (): UndoWrite | undefined => this.#revert(this.#stacks.done);
@@ -216,20 +216,17 @@ export class UndoHistory extends Opaque {
       // its write, and `#applyRefusals` then found no batch.
       this.#appliedRefusals = undefined;
       this.#applyRefusals();
+      const step = stack.at(-1);
       const skipped = new Set<string>();
-      for (let step = stack.at(-1); step !== undefined; step = stack.at(-1)) {
-        const write = this.#revertStep(step, skipped);
-        if (write !== undefined) return Object.assign(write, { skipped: [...skipped] });
-      }
-      return undefined;
+      return step && Object.assign(this.#revertStep(step, skipped), { skipped: [...skipped] });
     } finally {
       this.#reverting = null;
       this.#wake();
     }
   }
 
-  /** Drops the step and returns undefined if nothing of it can be reverted. */
-  #revertStep(step: Step, skipped: Set<string>): Write | undefined {
+  /** Adds the keys that it leaves alone to `skipped`. */
+  #revertStep(step: Step, skipped: Set<string>): Write {
     const plan = new Plan(this.#source, this.#stacks, step, this.#appliedRefusals);
     const { edits, changes, start } = this.#files.plan(plan.files, plan.edits);
     const { hides, restores, deletes } = plan.rows;
@@ -240,8 +237,8 @@ export class UndoHistory extends Opaque {
     if (edits.length + changes.length + rows.length === 0) {
       plan.noteWritten(step);
       this.#stacks.pop(step);
-      // The user wants a row back that is lost, and would not notice that an earlier step was reverted instead.
-      return plan.hasLostRow ? unrecorded(this.#source, () => this.#host.write([])) : undefined;
+      // To go on to an earlier step would revert a change that the user did not mean.
+      return unrecorded(this.#source, () => this.#host.write([]));
     }
     // Rule 3:
     // 1. A title is "a". Offline, Ann sets it to "b", and in another step to "c".
