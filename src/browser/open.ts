@@ -31,6 +31,7 @@ import { TabStore } from './store/tab-store.ts';
 import { outboxOf } from './storage/file-entries.ts';
 import { statingVersion } from '../platform/transport/app-version.ts';
 import type { LeafDial } from '../api/access/features.ts';
+import { persistUnsentWork } from './storage/persistence.ts';
 
 /**
  * Opens this browser's store `name`, creating it if needed, and starts to connect to the nodes in `join`. Resolves as
@@ -145,6 +146,7 @@ export async function openOn(page: Platform, options: OpenOptions): Promise<Stor
   const store = (context.space = new Store(backend));
   await backend.start(seal);
   spaces?.tallySpace(storedName, tabs, markWritten);
+  persistUnsentWork(store);
   void seal?.guardViews(shared.name, features.agreement);
   context.opened();
   return store;

@@ -35,8 +35,6 @@ const store = await open({ name: 'shop', appVersion: 1, join, interests: heldOn(
   element('access').hidden = !['InvitationRefused', 'TooManyTries'].includes(error.code);
   throw error;
 });
-// Otherwise the browser may evict unsent orders when its disk is full.
-void navigator.storage?.persist();
 
 const products = collection(store, PRODUCTS);
 const stockOf = (id) => shop.stockOf(store, id);

@@ -13,6 +13,7 @@ import type { SpaceContext } from './space/context.ts';
 import { REFUSED, UNLISTED } from '../../core/replica/outcomes/stored-refusals.ts';
 import type { DeviceStatus } from '../types/device.ts';
 import type { LocalStocks } from './space/local-stocks.ts';
+import { waitForUpload } from './last-upload.ts';
 
 export interface DestroyOptions {
   /** Also discards the writes and files that no member has, including refused and withheld ones. Default: false. */
@@ -55,17 +56,6 @@ export function eraseOnce(context: SpaceContext, erase: () => Promise<void>): Pr
   erasures.set(context, erasure);
   erasure.catch(() => erasures.delete(context));
   return erasure;
-}
-
-/** Enough for a few round trips on a slow network, and short enough for a user who has clicked "Sign out". */
-const UPLOAD_WAIT_MS = 3_000;
-const UPLOAD_POLL_MS = 20;
-
-/** Gives an upload a moment to finish. The caller must then check what is left. */
-export async function waitForUpload(isUploading: () => boolean | Promise<boolean>): Promise<void> {
-  const endMs = performance.now() + UPLOAD_WAIT_MS;
-  while (performance.now() < endMs && (await isUploading()))
-    await new Promise((resolve) => setTimeout(resolve, UPLOAD_POLL_MS));
 }
 
 /** Throws `WritesUnsent` unless `count` is 0. */

@@ -22,6 +22,7 @@ import { checkWait } from '../../platform/system/checks.ts';
 import { type Removal, Store, type StoreBackend, type StoreFeatures, type TokenOptions } from './store.ts';
 import { AppUpdate } from '../../runtime/leaves/app-update.ts';
 import { updateReporter } from './update-event.ts';
+import { uploadBeforeClose } from './last-upload.ts';
 
 /**
  * A key in the storage, so it must not change (docs/reference/FORMATS.md). It is present while the app has paused sync.
@@ -147,6 +148,10 @@ class LocalStore implements StoreBackend {
       // The node may report these before the network exists.
       membersChanged: () => this.#network?.membersChanged(),
       suspected: (peer, isSuspected) => this.#network?.suspected(peer, isSuspected),
+      lastUpload: () => {
+        const { role, storage } = this.space.config;
+        return role === 'leaf' && storage === 'memory' ? uploadBeforeClose(() => this.space.status()) : undefined;
+      },
       stopped: () => {
         void this.#network.stop();
         this.#signIn?.stop();

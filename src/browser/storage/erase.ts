@@ -10,7 +10,6 @@ import {
   eraseOnce,
   refuseClosed,
   refusedCountIn,
-  waitForUpload,
   withheldCountIn,
 } from '../../api/store/destroying.ts';
 import type { Emitter } from '../../api/store/emitter.ts';
@@ -29,6 +28,7 @@ import { writtenKeyOf } from '../spaces/written-mark.ts';
 import { type Flushable, flushUnlessStalled } from './stalled-flush.ts';
 import type { TabWork } from '../status/tab-work.ts';
 import { StockIndex } from '../../core/replica/stock/stock-index.ts';
+import { waitForUpload } from '../../api/store/last-upload.ts';
 
 /** See `TabCoordinator`. */
 interface Tabs extends Flushable {

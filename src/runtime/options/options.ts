@@ -95,8 +95,8 @@ export interface OpenOptions {
   readonly token?: string | TokenFunction | undefined;
   /**
    * Leaves only: the user who is signed in, as in the token's claim `user`. A store belongs to the first user that this
-   * option or a token names, and throws `UserMismatch` for any other. Pass it with a token function: `open` has no
-   * token to check then.
+   * option or a token names, and throws `UserMismatch` for any other. A token function requires it, unless the store is in
+   * memory: `open` has no token to check then.
    */
   readonly user?: string | undefined;
   /**
@@ -375,6 +375,9 @@ export function checkOptionNames(options: OpenOptions): void {
 export function checkShared(options: OpenOptions, role: Role): Pick<Config, Shared> {
   const { interests, cluster, logger, alone, rejoin = false, w, r, journal, token, user } = options;
   check('user', user, user === undefined || (isText(user) && role === 'leaf'), "a leaf's user id");
+  // `open` does not wait for the function, so it would show the stored data to whoever is signed in now.
+  const needsUser = typeof token === 'function' && role === 'leaf' && options.storage !== 'memory';
+  check('user', user, user !== undefined || !needsUser, "the signed-in user's id when token is a function");
   if (interests !== undefined) {
     checkPrefixes('interests', interests, role);
   }

@@ -20,7 +20,7 @@ import type { SignIn } from '../../../runtime/leaves/sign-in.ts';
 import { listedIn } from '../../../runtime/leaves/space-list.ts';
 import type { SharedNetwork } from '../../../runtime/spaces/leaves/shared-network.ts';
 import type { Device, DeviceSpace, DeviceStatus, DropOptions } from '../../types/device.ts';
-import { checkReturned, checkSent, type DestroyedSpaces, waitForUpload } from '../destroying.ts';
+import { checkReturned, checkSent, type DestroyedSpaces } from '../destroying.ts';
 import { failureStatusOf, type LocalSpace } from '../space/local-space.ts';
 import { Background } from './background.ts';
 import { entryOf } from './entries.ts';
@@ -31,6 +31,7 @@ import type { Versions } from '../../../core/protocol/space-changes.ts';
 import { KeptSpaces } from './kept-spaces.ts';
 import { ManagedSpace, type ManagedSpaceParts } from './managed-space.ts';
 import { deviceStatusOf, NOTHING, Tallier, totalOf } from './tally.ts';
+import { waitForUpload } from '../last-upload.ts';
 
 /** Each costs about 300 bytes of memory while it is closed. */
 export const DEVICE_SPACES_MAX = 10_000;

@@ -2,6 +2,8 @@
 export class Closing {
   readonly #announce: () => void;
   readonly #run: () => Promise<void>;
+  /** True if what is closed is being destroyed. */
+  isDiscarded = false;
   #isAnnounced = false;
   #done: Promise<void> | undefined;
 
@@ -29,6 +31,7 @@ export class Closing {
 
   /** Like `close`, but neither this call nor a later one rejects. For a store that is destroyed. */
   discard(): Promise<void> {
+    this.isDiscarded = true;
     return (this.#done = this.close().catch(() => {}));
   }
 }

@@ -62,6 +62,8 @@ export interface SpaceOwner {
   status(): Pick<StoreStatus, 'listening' | 'peers' | 'refused' | 'signIn' | 'updateRequired'>;
   membersChanged?(): void;
   suspected?(peer: string, isSuspected: boolean): void;
+  /** Runs before a close, while the space still syncs. The close goes on, and then rejects with the result. */
+  lastUpload?(): Promise<HearsayError | undefined> | undefined;
   /** The space has begun to close, or has failed. */
   stopped?(): void;
   /** Closes what the owner has opened. It must call `closeSpace` at some point. */
@@ -454,6 +456,8 @@ export class LocalSpace implements SpaceBackend {
   }
 
   async #close(): Promise<void> {
+    const uploading = this.closing.isDiscarded ? undefined : this.#owner.lastUpload?.();
+    const lost = uploading && (await uploading);
     const returning = this.returnShares();
     if (returning) await returning;
     this.node.stopWriting();
@@ -468,6 +472,7 @@ export class LocalSpace implements SpaceBackend {
       for (const result of results) if (result.status === 'rejected') throw result.reason;
     };
     await (this.#owner.close?.(closeSpace) ?? closeSpace());
+    if (lost) throw lost;
   }
 }
 

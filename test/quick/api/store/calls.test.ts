@@ -1,0 +1,97 @@
+/** A call does what it says, or fails. */
+import { describe, expect, test } from 'vitest';
+import { collection, defineCollection } from '../../../../src/app/collections/index.ts';
+import { undoHistory } from '../../../../src/app/live/index.ts';
+import { open, type Store } from '../../../../src/index.ts';
+import { eventually } from '../../../support/eventually.ts';
+import { freePort } from '../../../support/network/ports.ts';
+import { afterEachTidy, codeThrown, openStore, temporaryDir } from '../../../support/stores.ts';
+import { openMember } from '../../../support/features/spaces.ts';
+
+afterEachTidy();
+
+const todos = defineCollection('todos', { title: '' }, { isOrdered: true });
+const newMember = () => openStore({ storage: 'memory', listen: { port: 0 } });
+const newLeaf = (address: unknown) => openStore({ storage: 'memory', role: 'leaf', join: [String(address)] });
+
+test.each([{ w: 3 }, { operationId: 'once' }, { idempotencyKey: 'once' }])(
+  'a write refuses %o as its last argument, and writes nothing',
+  async (options) => {
+    const store: any = await openStore();
+    const rows: any = collection(store as Store, todos);
+    await rows.insert({ id: 'a' });
+    const calls = [
+      () => store.counter('c').add(1, options),
+      () => store.counter('c').subtract(1, options),
+      () => store.register('r').set(1, options),
+      () => store.set('s').remove(1, options),
+      () => store.list('l').clear(options),
+      () => store.stock('t').add(1, options),
+      () => store.delete('todos/a', options),
+      () => store.batch(() => store.counter('c').add(1), options),
+      () => store.with({}).batch(() => store.counter('c').add(1), options),
+      () => rows.insert({ id: 'b' }, options),
+      () => rows.update('a', { title: 'Tea' }, options),
+      () => rows.move('a', { after: null, ...options }),
+      () => rows.delete('a', options),
+      () => rows.restore('a', options),
+    ];
+    for (const call of calls) expect(codeThrown(call), String(call)).toBe('InvalidOption');
+    expect([[...store.keys()], rows.get('a')]).toEqual([['todos/a'], { id: 'a', title: '' }]);
+    ['a'].forEach(rows.delete);
+    expect(rows.get('a')).toBeUndefined();
+  },
+);
+
+test('a token function needs a user, unless nothing is stored', async () => {
+  const options = { role: 'leaf', token: () => null } as const;
+  await expect(open({ ...options, dir: temporaryDir() })).rejects.toMatchObject({ code: 'InvalidOption' });
+  await openStore({ ...options, dir: temporaryDir(), user: 'ann' });
+  await openStore({ ...options, storage: 'memory' });
+});
+
+test('an undo stops at a step that a colleague has built on', async () => {
+  const member = await newMember();
+  const leaf = await newLeaf(member.address);
+  const [mine, theirs, history] = [collection(leaf, todos), collection(member, todos), undoHistory(leaf)];
+  for (const id of ['first', 'second']) await mine.insert({ id });
+  await leaf.synced();
+  await theirs.update('second', { title: 'Tea' });
+  await eventually(() => expect(mine.get('second')?.title).toBe('Tea'));
+  expect(history.undo()?.skipped).toEqual(['todos/second']);
+  expect(mine.query().ids.get()).toEqual(['first', 'second']);
+  expect(history.undo()?.skipped).toEqual([]);
+  expect(mine.query().ids.get()).toEqual(['second']);
+});
+
+describe('the close of a leaf in memory', () => {
+  test('uploads its writes, also before the first connection', async () => {
+    const member = await newMember();
+    const leaf = await newLeaf(member.address);
+    void leaf.register('order').set('tea');
+    await leaf.close();
+    expect(member.register('order').get()).toBe('tea');
+  });
+
+  test('uploads the writes of its named spaces', async () => {
+    const member = await openMember();
+    await member.spaces.enable();
+    const leaf = await newLeaf(member.address);
+    await (await leaf.space('team')).register('order').set('tea');
+    await leaf.close();
+    expect((await member.space('team')).register('order').get()).toBe('tea');
+  });
+
+  test('rejects if no member takes them, and still closes', async () => {
+    const leaf = await newLeaf(`ws://127.0.0.1:${await freePort()}`);
+    await leaf.register('order').set('tea');
+    await expect(leaf.close()).rejects.toMatchObject({ code: 'WritesUnsent', facts: { count: 1 } });
+    expect(leaf.status().state).toBe('closed');
+  });
+
+  test('resolves if it was never given a member', async () => {
+    const leaf = await openStore({ storage: 'memory', role: 'leaf' });
+    await leaf.register('order').set('tea');
+    await expect(leaf.close()).resolves.toBeUndefined();
+  });
+});
