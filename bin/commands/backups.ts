@@ -99,6 +99,7 @@ export async function diffWithBackup({ at, json, limit = 1_000, all, ...options 
 
 export interface UndeleteOptions extends NodeOptions {
   readonly at?: At;
+  readonly exact?: boolean;
   readonly parts?: boolean;
   readonly addAmounts?: boolean;
   readonly addCounters?: boolean;
@@ -107,14 +108,14 @@ export interface UndeleteOptions extends NodeOptions {
 }
 
 export async function undelete(prefix: string, flags: UndeleteOptions): Promise<void> {
-  const { at, parts, addAmounts, addCounters, dryRun, yes, json, ...options } = flags;
+  const { at, exact, parts, addAmounts, addCounters, dryRun, yes, json, ...options } = flags;
   await using source = await sourceOf(options);
   const ask = (backup: KeptBackup | undefined, isDryRun: boolean): Promise<Undeleted> =>
     source.ask(
       'POST',
       '/v1/undelete',
       {},
-      { prefix, backup: backup?.id, parts, addAmounts, addCounters, dryRun: isDryRun },
+      { prefix, exact, backup: backup?.id, parts, addAmounts, addCounters, dryRun: isDryRun },
       WAIT,
     );
   // This refuses a node that is too old, whose plan would lack fields.

@@ -105,6 +105,7 @@ and the exit code is 1.`,
   withSpace(nodeCommand(program, 'undelete', 'Bring back deleted keys from a backup, and keep later changes.'))
     .argument('<prefix>', 'bring back the keys with this prefix; "" for all keys')
     .addOption(atOption('use'))
+    .option('--exact', 'bring back only the key that equals the prefix')
     .option('--parts', 'also bring back fields, elements, items and reset counts of keys that exist')
     .option('--add-amounts', 'add the old amount to a counter or stock that has begun again')
     .option('--add-counters', 'add the old amount only to such counters')

@@ -1,6 +1,6 @@
 /** The frame around every page: the navigation, the node's name and warnings, and the caller's rights. */
 import type { ComponentChildren, VNode } from 'preact';
-import { useEffect, useErrorBoundary, useLayoutEffect, useRef } from 'preact/hooks';
+import { useEffect, useErrorBoundary, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { shownStatus } from '../api/diagnosis/shown-status.ts';
 import { RecoveryNotice } from './devices/recovery.ts';
 import { html } from './html.ts';
@@ -9,15 +9,21 @@ import { usePoll } from './poll.ts';
 import { hrefOf, useRoute } from './router.ts';
 import { useSession } from './session.ts';
 import { FreshnessNotice, shownProblemsOf, Warnings } from './warnings.ts';
+import type { Status } from '../api/client/index.ts';
 
 /** Warnings change slowly, and the status of a node with many leaves is large. */
 const STATUS_MS = 15_000;
+/** While the node says that it may lack writes. That ends as soon as it has synced. */
+const STALE_STATUS_MS = 1_000;
 
 export function Shell({ onSignOut }: { readonly onSignOut: (() => void) | undefined }): VNode {
   const { client, rights, canWrite } = useSession();
   const route = useRoute();
   const page = PAGES.find(({ name }) => name === route.page) ?? PAGES[0];
-  const { data: status } = usePoll(async (signal) => shownStatus(await client.status({ signal })), STATUS_MS, [client]);
+  const [isStale, setStale] = useState(false);
+  const load = async (signal: AbortSignal): Promise<Status> => shownStatus(await client.status({ signal }));
+  const { data: status } = usePoll(load, isStale ? STALE_STATUS_MS : STATUS_MS, [client]);
+  useEffect(() => setStale((status?.freshness?.state ?? 'current') !== 'current'), [status]);
   // A warning such as "is connecting" ends before the next poll. The Cluster page polls faster, and shows its own list.
   const problems = status ? shownProblemsOf(status).filter(({ state }) => state === 'bad') : [];
   const isOnCluster = page.name === 'cluster';

@@ -13,6 +13,8 @@
  * A later request can run on another node: through a load balancer, after a failover, or at another holder of a space.
  * That node may not know the key yet, so the requests also share a session. It makes the node wait for the first write.
  *
+ * A browser sends a request again by itself if its reused connection breaks before the response. So there, every write gets a key.
+ *
  * This works with every `/v1` node. If the caller gives no idempotency key, one is generated. Nodes remember these keys
  * for 10 minutes, which is the longest timeout of a write.
  */
@@ -54,12 +56,22 @@ export async function ask<Answer extends object>(
   const isWrite = !isRead && KEY_PATH.test(path);
   const isRepeatable = isRead || isWrite || IDEMPOTENT_PATH.test(path) || READ_PATH.test(path);
   // NaN also takes this path, and the node rejects it.
-  if (timeoutMs === undefined || !(timeoutMs > waitMaxMs) || !isRepeatable)
-    return sender.ask<Answer>(method, path, options);
+  const isLong = timeoutMs !== undefined && timeoutMs > waitMaxMs && isRepeatable;
+  const mayBeResent = isWrite && 'isSecureContext' in globalThis;
+  if (!isLong && !mayBeResent) return sender.ask<Answer>(method, path, options);
   // Header names ignore case.
   const defined = Object.fromEntries(
     Object.entries(options.headers ?? {}).map(([name, value]) => [name.toLowerCase(), value]),
   );
+  // If the node has no room for another key, or a removal exceeds one batch, the request is sent again without one.
+  const needsNoKey = (error: unknown): boolean => defined[OPERATION_HEADER] === undefined && cannotHaveKey(error);
+  if (!isLong) {
+    const keyed = { ...options, headers: { [OPERATION_HEADER]: newName(), ...defined } };
+    return sender.ask<Answer>(method, path, keyed).catch((error: unknown) => {
+      if (needsNoKey(error)) return sender.ask<Answer>(method, path, options);
+      throw error;
+    });
+  }
   const headers: Record<string, string> = {
     ...(isWrite && { [OPERATION_HEADER]: newName(), [SESSION_HEADER]: NEW_SESSION }),
     ...defined,
@@ -72,12 +84,9 @@ export async function ask<Answer extends object>(
       return await sender.ask<Answer>(method, path, { ...piece, headers });
     } catch (error) {
       if (!(error instanceof ClientError)) throw error;
-      const { code, facts } = error;
-      // If the node has no room for another key, or a removal exceeds one batch, retry without a key and wait only
-      // once.
-      const cannotBeNamed = code === 'BatchTooLarge' || (code === 'Overloaded' && facts?.['limit'] === NAMES_MAX);
-      if (refusal === undefined && cannotBeNamed && defined[OPERATION_HEADER] === undefined)
-        return sender.ask<Answer>(method, path, piece);
+      const { code } = error;
+      // Without a key, it can wait only once.
+      if (refusal === undefined && needsNoKey(error)) return sender.ask<Answer>(method, path, piece);
       // The write is done, and only the token failed, which the caller did not ask for. The key fetches the receipt.
       if (code === 'SessionTooLarge' && isWrite && defined[SESSION_HEADER] === undefined)
         return sender.ask<Answer>(method, path, {
@@ -96,6 +105,10 @@ export async function ask<Answer extends object>(
   }
   throw refusal;
 }
+
+const cannotHaveKey = (error: unknown): boolean =>
+  error instanceof ClientError &&
+  (error.code === 'BatchTooLarge' || (error.code === 'Overloaded' && error.facts?.['limit'] === NAMES_MAX));
 
 /** Returns the request's `timeoutMs`. It is in the body for `/v1/leave`, and otherwise in the query. */
 function timeoutOf(path: string, { query, body }: SendOptions): number | undefined {

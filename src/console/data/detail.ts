@@ -17,7 +17,7 @@ import { isDocumentField, paramsOf, type Place, request, type Type, TYPE_LABELS 
 import { Scalar } from './scalars.ts';
 import { useCatalog } from './schema.ts';
 import { StockView } from './stock.ts';
-import { isInTrash, purge, trash } from './trash.ts';
+import { hasRowId, isInTrash, purge, trash } from './trash.ts';
 
 const RowView = lazy(async () => (await import('./table/table.ts')).RowView);
 
@@ -55,13 +55,16 @@ export function Detail({ place: asked, prefix, changes }: DetailProps): VNode {
   const remove = on(async () => {
     if (collection !== undefined) {
       if (await isInTrash(space, key)) return void ((await purge(space, place)) && location.assign(hrefTo()));
-      const { fields: stored } = await space.rows.get(key, { fields: ['id'] });
-      if (stored.length > 0) return await trash(space, place, catalog, collection);
+      if (await hasRowId(space, key)) return await trash(space, place, catalog, collection);
     }
+    const isRow = type === 'map' && fields.length === 0 && (await hasRowId(space, key));
+    const returnText = isRow
+      ? 'It goes to the trash, from where hearsay trash restore brings it back.'
+      : 'Only a backup can bring it back, with Undelete.';
     const contents = type === 'map' ? ', with all fields, lists and documents in it,' : '';
-    const body = html`<${Path} place=${place} />${contents} will be deleted on all members. This cannot be undone.`;
+    const body = html`<${Path} place=${place} />${contents} will be deleted on all members. ${returnText}`;
     if (!(await confirm({ title: `Delete this ${type?.split('-')[0]}?`, body, action: 'Delete' }))) return;
-    await request(space, 'DELETE', place);
+    await request(space, 'DELETE', place, { query: { row: isRow || undefined } });
     location.assign(hrefTo(fields.length === 0 ? undefined : parentAt(fields.length - 1)));
   });
   const crumbs = [key, ...fields].map((text, depth) => {

@@ -13,6 +13,9 @@ export async function isInTrash(space: RemoteSpace, key: string): Promise<boolea
   return page?.items[0]?.key === key;
 }
 
+export const hasRowId = async (space: RemoteSpace, key: string): Promise<boolean> =>
+  (await space.rows.get(key, { fields: ['id'] })).fields.length > 0;
+
 export async function trash(
   space: RemoteSpace,
   place: Place,
@@ -26,9 +29,10 @@ export async function trash(
 
 /** Returns false if the user cancels, or somebody has restored the row meanwhile. */
 export async function purge(space: RemoteSpace, place: Place): Promise<boolean> {
-  const body = html`<${Path} place=${place} /> and all that belongs to it will be erased on all members. This cannot be undone.`;
+  const body = html`<${Path} place=${place} /> and all that belongs to it will be erased on all members. Only a backup can bring it back.`;
   if (!(await confirm({ title: 'Purge this row from the trash?', body, action: 'Purge' }))) return false;
-  return (await space.batch([{ key: place.key, type: 'row', op: 'purge' }])).dots.length > 0;
+  await space.batch([{ key: place.key, type: 'row', op: 'purge' }]);
+  return !(await hasRowId(space, place.key));
 }
 
 /** Says what the delete does beyond the row itself. Empty if nothing depends on the collection's rows. */

@@ -21,13 +21,14 @@ const takenText = ({ createdMs, unheard }: KeptBackup): string =>
 export function UndeleteDialog({ prefix, onClose }: { readonly prefix: string; readonly onClose: () => void }): VNode {
   const { space } = useSession();
   const [chosen, setChosen] = useState('');
+  const [only, setOnly] = useState<string>();
   const [parts, setParts] = useState(false);
   const [addAmounts, setAddAmounts] = useState(false);
   const [outcome, setOutcome] = useState<Undeleted | Error | 'running'>();
   const ask = async (backup: string | undefined, dryRun: boolean, signal?: AbortSignal): Promise<Undeleted> =>
     (
       await space.request<Undeleted>('POST', '/v1/undelete', {
-        body: { prefix, backup, parts, addAmounts, dryRun },
+        body: { prefix: only ?? prefix, exact: only !== undefined, backup, parts, addAmounts, dryRun },
         waitMs,
         signal,
       })
@@ -39,6 +40,7 @@ export function UndeleteDialog({ prefix, onClose }: { readonly prefix: string; r
   );
   const { data: plan, error } = usePoll((signal) => ask(chosen || undefined, true, signal), null, [
     chosen,
+    only,
     parts,
     addAmounts,
   ]);
@@ -48,9 +50,13 @@ export function UndeleteDialog({ prefix, onClose }: { readonly prefix: string; r
   };
   const done = typeof outcome === 'object' && 'restored' in outcome ? outcome : undefined;
   const isRunning = outcome === 'running';
+  const scope =
+    only === undefined
+      ? html`the missing keys${prefix !== '' && html` that begin with <span class="mono"><${Name} text=${prefix} /></span>`}`
+      : html`only <span class="mono"><${Name} text=${only} /></span>`;
   const form = html`<p>
-      Brings back the missing keys${prefix !== '' && html` that begin with <span class="mono"><${Name} text=${prefix} /></span>`}.
-      Later changes stay.
+      Brings back ${scope}. Later changes stay.
+      ${only !== undefined && html` <button class="small" disabled=${isRunning} onClick=${() => setOnly(undefined)}>All keys</button>`}
     </p>
     <label class="stack">Backup
       <select aria-label="Backup" disabled=${isRunning} onChange=${(event: Event) => setChosen(typedIn(event))}>
@@ -70,7 +76,7 @@ export function UndeleteDialog({ prefix, onClose }: { readonly prefix: string; r
       </label>`
     }
     <${ErrorNotice} error=${outcome instanceof Error ? outcome : error} />
-    ${plan ? html`<${Plan} plan=${plan} />` : !error && html`<${Loading} />`}`;
+    ${plan ? html`<${Plan} plan=${plan} onPick=${plan.restored.count > 1 && only === undefined && !isRunning ? setOnly : undefined} />` : !error && html`<${Loading} />`}`;
   return html`<${Dialog} title="Undelete" onClose=${onClose}>
     <div class="stack">
       ${
@@ -92,12 +98,14 @@ export function UndeleteDialog({ prefix, onClose }: { readonly prefix: string; r
   <//>`;
 }
 
-function Plan({ plan }: { readonly plan: Undeleted }): VNode {
+type OnPick = ((key: string) => void) | undefined;
+
+function Plan({ plan, onPick }: { readonly plan: Undeleted; readonly onPick: OnPick }): VNode {
   const { backup, restored, summed, recounted, expiring, kept, withoutContents, earlier } = plan;
   return html`<div class="stack" role="status">
     ${backup && html`<p class="muted">From the backup that ${backup.member} took on ${takenText(backup)}.</p>`}
     ${restored.count === 0 && html`<p>Nothing to bring back.</p>`}
-    <${Keys} title="Keys to bring back" of=${restored} />
+    <${Keys} title="Keys to bring back" of=${restored} onPick=${onPick} />
     <${Keys} title="Keys whose old amounts are added to those entered since" of=${summed} />
     <${Keys} title="Counters and stocks that have begun again, and keep their new amounts" of=${recounted} />
     ${expiring && html`<${Keys} title="Keys whose old data ends at their new deadline" of=${expiring} />`}
@@ -111,12 +119,18 @@ function Plan({ plan }: { readonly plan: Undeleted }): VNode {
   </div>`;
 }
 
-function Keys({ title, of: { count, keys } }: { readonly title: string; readonly of: KeyCount }): VNode | null {
+interface KeysProps {
+  readonly title: string;
+  readonly of: KeyCount;
+  readonly onPick?: OnPick;
+}
+
+function Keys({ title, of: { count, keys }, onPick }: KeysProps): VNode | null {
   if (count === 0) return null;
   return html`<div>
     <strong>${title}: ${formatCount(count)}</strong>
     <ul class="undelete-keys mono small" aria-label=${title} tabindex="0">
-      ${keys.map((key) => html`<li><${Name} text=${key} /></li>`)}
+      ${keys.map((key) => html`<li><${Name} text=${key} />${onPick && html` <button class="small quiet" onClick=${() => onPick(key)}>Only this</button>`}</li>`)}
       ${count > keys.length && html`<li class="muted">and ${formatCount(count - keys.length)} more</li>`}
     </ul>
   </div>`;

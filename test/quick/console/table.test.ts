@@ -5,6 +5,7 @@ import type { Value } from '../../../src/api/client/index.ts';
 import { cellDraftOf, valueOfDraft } from '../../../src/console/data/table/drafts.ts';
 import { type Filter, filterOf, matcherOf } from '../../../src/console/data/table/filter.ts';
 import { type Cell, columnsOf, isRow, type Row } from '../../../src/console/data/table/rows.ts';
+import { compareSortKeys, sortKeyOf } from '../../../src/console/data/table/sort.ts';
 
 const rowOf = (key: string, values: Record<string, Cell['value'] & {}>, ...others: Cell[]): Row => ({
   key,
@@ -80,4 +81,16 @@ test('the remains of a deleted row are hidden, and so is the bookkeeping of a co
 test('of too many columns, the most common are shown', () => {
   const { columns, omitted } = columnsOf(Array.from({ length: 150 }, (_, i) => rowOf(`${i}`, { [i]: 1, z: 1 })));
   expect([columns.length, columns.at(-1)?.field, omitted]).toEqual([100, 'z', 51]);
+});
+
+test('text that spells a number is compared and sorted as one', () => {
+  const prices = ['20.68', 'n/a', '', '1000', 99, '100.5'];
+  const rows = prices.map((price) => rowOf(`t/${price}`, { price }));
+  const filter = filterOf({ column: 'register:price', test: 'above', value: '100' }) as Filter;
+  expect(rows.filter(matcherOf(filter, 't/')).map(({ key }) => key)).toEqual(['t/1000', 't/100.5']);
+  const keys = rows.map((row) => sortKeyOf(row, filter.column!));
+  const sorted = (isDescending: boolean) =>
+    [...keys.keys()].sort((a, b) => compareSortKeys(keys[a], keys[b], isDescending)).map((at) => prices[at]);
+  expect(sorted(false)).toEqual(['20.68', 99, '100.5', '1000', 'n/a', '']);
+  expect(sorted(true)).toEqual(['1000', '100.5', 99, '20.68', 'n/a', '']);
 });

@@ -108,6 +108,7 @@ export const HISTORY_ROUTES: readonly Route[] = [
     needs: 'admin',
     body: object({
       prefix: TEXT,
+      'exact?': { ...BOOLEAN, description: 'Take `prefix` for one whole key.' },
       'backup?': { ...ID, description: 'Default: the one before the latest delete under the prefix.' },
       'parts?': { ...BOOLEAN, description: 'Also bring back what is missing inside keys that exist.' },
       'addAmounts?': { ...BOOLEAN, description: 'Add the old amount to a counter or stock that has begun again.' },
@@ -137,6 +138,7 @@ export const HISTORY_ROUTES: readonly Route[] = [
     handle: async (call) => ({
       json: await backupsOf(call).undelete(liveOf(call), {
         prefix: call.body['prefix'] as string,
+        isExact: call.body['exact'] === true,
         backup: call.body['backup'] as string | undefined,
         withParts: call.body['parts'] === true,
         addsAmounts: call.body['addAmounts'] === true,

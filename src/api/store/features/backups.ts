@@ -1,6 +1,6 @@
 /** The backups that a member takes by itself, and what is read from them. It is loaded only with the option `backups`. */
 import { resolve } from 'node:path';
-import { keysPrefix } from '../../../../crdts/encoding/path.ts';
+import { keyPrefix, keysPrefix } from '../../../../crdts/encoding/path.ts';
 import { hasRevocationBeyond, isRevocationPath } from '../../../core/cluster/revocations.ts';
 import { changesBetween } from '../../../runtime/backup/history/changes.ts';
 import type { Undeleted } from '../../../runtime/backup/history/contract.ts';
@@ -36,7 +36,7 @@ export function memberBackups(local: LocalSpace, options: BackupsConfig): Member
 
   const undelete: ApiBackups['undelete'] = async ({ space, target }, asked) => {
     const { prefix, withParts = false, addsAmounts = false, addsCounters = false, isDryRun = false, signal } = asked;
-    const start = keysPrefix(prefix);
+    const start = asked.isExact ? keyPrefix(prefix) : keysPrefix(prefix);
     await schedule.list();
     const choose = (closing: AbortSignal): Promise<Pick<Undeleted, 'backup' | 'earlier'>> =>
       chooseBackup(schedule.directory, target, { start, space, withParts, signal: AbortSignal.any([signal, closing]) });
@@ -69,7 +69,7 @@ export function memberBackups(local: LocalSpace, options: BackupsConfig): Member
         source,
         expired,
         target,
-        prefix,
+        start,
         withParts,
         addsAmounts,
         addsCounters,

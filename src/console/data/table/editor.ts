@@ -88,6 +88,13 @@ export function CellEditor({ row, column, rows, onClose }: EditorProps): VNode {
   </form>`;
 }
 
+/** An editor keeps its text until the user saves or cancels. Call this before an action that would close it, and stop if it returns true. */
+export function focusOpenEditor(): boolean {
+  const control = document.querySelector<HTMLElement>('.rows-table .cell-editor :is(textarea, select, input)');
+  control?.focus();
+  return control !== null;
+}
+
 const emptyDraft = (kind: string, text = ''): CellDraft => ({ kind, text: kind === 'boolean' ? 'false' : text });
 
 /** Returns the cell's value as a draft. An empty register gets the kind of the first value in its column, or else text. */

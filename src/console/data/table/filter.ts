@@ -33,26 +33,41 @@ export function filterOf(
   { column = '', test = '', value = '' }: Params,
   collection?: DescribedCollection,
 ): Filter | undefined {
-  const [, type = '', field = ''] = /^([^:]*):(.*)$/s.exec(column) ?? [];
-  const stored = Object.hasOwn(TYPE_LABELS, type) ? { field, type: type as Column['type'] } : undefined;
-  const described = stored && fieldOf(collection, stored);
   const filter: Filter = {
-    column: described ? columnOf(described) : stored,
+    column: columnNamed(column, collection),
     test: Object.hasOwn(TESTS, test) ? (test as Filter['test']) : 'contains',
     text: value,
   };
   return value === '' && filter.test !== 'empty' ? undefined : filter;
 }
 
+/** The inverse of `nameOf`. Returns undefined if `name` is malformed. */
+export function columnNamed(name: string, collection?: DescribedCollection): Column | undefined {
+  const [, type = '', field = ''] = /^([^:]*):(.*)$/s.exec(name) ?? [];
+  const stored = Object.hasOwn(TYPE_LABELS, type) ? { field, type: type as Column['type'] } : undefined;
+  const described = stored && fieldOf(collection, stored);
+  return described ? columnOf(described) : stored;
+}
+
+/** Returns the number that a value is, or that its text spells. */
+export function numberOf(value: Value): number | bigint | undefined {
+  if (typeof value === 'string' && /^-?\d+$/.test(value.trim())) return BigInt(value);
+  const number = typeof value === 'string' && value.trim() !== '' ? Number(value) : value;
+  return typeof number === 'bigint' || (typeof number === 'number' && !Number.isNaN(number)) ? number : undefined;
+}
+
 export function matcherOf({ column, test, text }: Filter, prefix: string): (row: Row) => boolean {
   const wanted = text.toLowerCase();
-  const number = /^-?\d+$/.test(text.trim()) ? BigInt(text) : text.trim() === '' ? Number.NaN : Number(text);
+  const number = numberOf(text);
   /** Negative if the value is less than the wanted one, and NaN if they cannot be compared. */
   const compare = (value: Value): number => {
-    if (typeof value === 'number' || typeof value === 'bigint')
-      return value < number ? -1 : value > number ? 1 : value >= number ? 0 : Number.NaN;
     const own = plainText(value).toLowerCase();
-    return own === wanted ? 0 : value === null ? Number.NaN : own < wanted ? -1 : 1;
+    // A year is a bound for dates. The texts "007" and "7" are different codes.
+    const isBound = (test === 'above' || test === 'below') && number !== undefined && !/^\d{4}-\d\d/.test(own);
+    if (!isBound && typeof value !== 'number' && typeof value !== 'bigint')
+      return own === wanted ? 0 : value === null ? Number.NaN : own < wanted ? -1 : 1;
+    const [a, b] = [numberOf(value) ?? Number.NaN, number ?? Number.NaN];
+    return a < b ? -1 : a > b ? 1 : a >= b ? 0 : Number.NaN;
   };
   const tests: Readonly<Record<Filter['test'], (values: readonly Value[]) => boolean>> = {
     contains: (values) => values.some((value) => plainText(value).toLowerCase().includes(wanted)),
@@ -65,10 +80,15 @@ export function matcherOf({ column, test, text }: Filter, prefix: string): (row:
   // Every key is greater or less than most texts, so it would make all rows match.
   const hasKey = column === undefined && ['contains', 'is', 'not'].includes(test);
   return (row) => {
-    const values = column === undefined ? shownCells(row).map(({ value }) => value) : [valueIn(row, column)];
-    const leaves = values.flatMap((json) => (json === undefined ? [] : leavesOf(fromAnswer(json))));
+    const leaves = leavesIn(row, column);
     return tests[test](hasKey ? [row.key.slice(prefix.length), ...leaves] : leaves);
   };
+}
+
+/** Returns the plain values in one cell, or in all cells. */
+export function leavesIn(row: Row, column: Column | undefined): Value[] {
+  const values = column === undefined ? shownCells(row).map(({ value }) => value) : [valueIn(row, column)];
+  return values.flatMap((json) => (json === undefined ? [] : leavesOf(fromAnswer(json))));
 }
 
 /** A counter or stock that was never written is 0, and a flag is off. */

@@ -8,19 +8,22 @@ import type { ComponentChildren, VNode } from 'preact';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { plural } from '../../format.ts';
 import { html } from '../../html.ts';
-import { hrefOf } from '../../router.ts';
+import { hrefOf, type Params } from '../../router.ts';
 import { useSession } from '../../session.ts';
 import { Name } from '../parts.ts';
 import { paramsOf, type Place, TYPE_LABELS } from '../place.ts';
 import { collectionUnder, useCatalog } from '../schema.ts';
 import { contentOf, fieldContentOf } from './contents.ts';
-import { CellEditor } from './editor.ts';
+import { CellEditor, focusOpenEditor } from './editor.ts';
 import { cellAt, type Column, columnsOf, fieldOf, ID, isTrashed, isWhole, labelOf, nameOf, type Row } from './rows.ts';
 import { isEditable } from './save.ts';
 import { RowForm } from './typed/row-form.ts';
+import type { Sort } from './sort.ts';
 
 interface GridProps {
   readonly prefix: string;
+  readonly params: Params;
+  readonly sort: Sort | undefined;
   readonly rows: readonly Row[];
   readonly empty: ComponentChildren;
   readonly onSaved: (key: string) => void;
@@ -29,7 +32,7 @@ interface GridProps {
 /** A cell by its row's key and its column's name, which outlast live updates. The name of the keys' column is ''. */
 type Spot = readonly [key: string, column: string];
 
-export function Grid({ prefix, rows: live, empty, onSaved }: GridProps): ComponentChildren {
+export function Grid({ prefix, params, sort, rows: live, empty, onSaved }: GridProps): ComponentChildren {
   const { canWrite } = useSession();
   const table = useRef<HTMLTableElement>(null);
   const [[activeKey, activeName], setActive] = useState<Spot>(['', '']);
@@ -62,6 +65,7 @@ export function Grid({ prefix, rows: live, empty, onSaved }: GridProps): Compone
       End: [event.ctrlKey ? lastY : y, lastX],
     };
     const move = moves[event.key];
+    if ((event.target as Element).closest('thead') !== null) return;
     if (event.altKey || event.metaKey || (move === undefined && event.key !== 'Enter' && event.key !== 'F2')) return;
     event.preventDefault();
     if (move !== undefined) return focus(...move);
@@ -95,8 +99,7 @@ export function Grid({ prefix, rows: live, empty, onSaved }: GridProps): Compone
     const canEdit = canWrite(row.key) && isEditable(row, column);
     const onClick = (event: Event): void => {
       if ((event.target as Element).closest('a') !== null) return;
-      // Another cell's editor keeps its text until the user saves or cancels.
-      if (editing) table.current?.querySelector<HTMLElement>('.cell-editor :is(textarea, select, input)')?.focus();
+      if (editing) focusOpenEditor();
       else setEditing({ spot, rows });
     };
     return html`<td key=${name} class=${canEdit ? 'editable' : ''} aria-readonly=${!canEdit} ...${common(spot, isActive)}
@@ -106,14 +109,22 @@ export function Grid({ prefix, rows: live, empty, onSaved }: GridProps): Compone
     </div></td>`;
   };
 
+  // A click goes from ascending to descending order, and then back to the order of the keys.
+  const headOf = (column: Column): VNode => {
+    const name = nameOf(column);
+    const own = sort && nameOf(sort.column) === name ? (sort.isDescending ? 'descending' : 'ascending') : undefined;
+    const next = { sort: own === 'descending' ? undefined : name, order: own === 'ascending' ? 'desc' : undefined };
+    const href = hrefOf('data', { ...params, after: undefined, reverse: undefined, ...next });
+    return html`<th scope="col" key=${name} aria-sort=${own}><div class="cell">
+      <a class="rows-sort" href=${href} onClick=${(event: Event) => focusOpenEditor() && event.preventDefault()}><${Name} text=${labelOf(column)} /></a>
+      ${column.type !== 'register' && html` <span class="badge">${TYPE_LABELS[column.type]}</span>`}</div></th>`;
+  };
+
   return html`<div class="scroll rows-scroll">
       <table ref=${table} class="rows-table" role="grid" aria-label="Rows" onKeyDown=${onKeyDown}>
         <thead><tr>
           <th scope="col">Key</th>
-          ${columns.map(
-            (column) => html`<th scope="col" key=${nameOf(column)}><div class="cell"><${Name} text=${labelOf(column)} />
-              ${column.type !== 'register' && html` <span class="badge">${TYPE_LABELS[column.type]}</span>`}</div></th>`,
-          )}
+          ${columns.map(headOf)}
         </tr></thead>
         <tbody>${rows.map(
           (row, at) => html`<tr key=${row.key}>

@@ -1,5 +1,5 @@
 /**
- * The two jobs that read every row under a prefix: the search for a filter's matches, and the CSV download. They run in
+ * The two jobs that read every row under a prefix: the search for a filter's matches or an order, and the CSV download. They run in
  * the page, one request at a time, so the node does no more for them than for any listing. A scan is not a snapshot.
  */
 import type { Json, RemoteSpace } from '../../../api/client/index.ts';
@@ -8,6 +8,7 @@ import { formatCount, plural } from '../../format.ts';
 import { isReserved } from '../place.ts';
 import { type Filter, matcherOf } from './filter.ts';
 import { EDITED, isSame, isSet, isWhole, type Row, scan } from './rows.ts';
+import { compareSortKeys, type Sort, type SortKey, sortKeyOf } from './sort.ts';
 
 export interface Selection {
   readonly space: RemoteSpace;
@@ -37,20 +38,28 @@ async function* matching({ space, prefix, filter }: Selection, signal: AbortSign
 export interface Matches extends Progress {
   /** Only keys are kept, so that a filter that matches everything does not load all values into memory. */
   readonly keys: readonly string[];
+  readonly matchCount: number;
 }
 
-export async function* search(selection: Selection, signal: AbortSignal): AsyncGenerator<Matches, void> {
+/** With `sort`, only the last result has keys. */
+export async function* search(selection: Selection, signal: AbortSignal, sort?: Sort): AsyncGenerator<Matches, void> {
   const keys: string[] = [];
+  const sortKeys: SortKey[] = [];
+  let last: Matches = { keys, matchCount: 0, readCount: 0, warnings: [] };
   const searched = selection.filter?.column;
   let largeCount = 0;
   for await (const { whole, rows, readCount, warnings } of matching(selection, signal)) {
     keys.push(...rows.map(({ key }) => key));
+    if (sort) sortKeys.push(...rows.map((row) => sortKeyOf(row, sort.column)));
     for (const { fields } of whole)
       largeCount += fields.filter((cell) => cell.value === undefined && isSame(cell, searched ?? cell)).length;
     if (largeCount > 0) warnings.push(`Nested maps too large to search: ${formatCount(largeCount)}.`);
-    yield { keys, readCount, warnings };
+    yield (last = { keys: sort ? [] : keys, matchCount: keys.length, readCount, warnings });
     if (keys.length > ROWS_MAX) throw new Error(`More than ${plural(ROWS_MAX, 'row')} match. Narrow the filter.`);
   }
+  if (sort === undefined) return;
+  const order = [...keys.keys()].sort((a, b) => compareSortKeys(sortKeys[a], sortKeys[b], sort.isDescending));
+  yield { ...last, keys: order.map((at) => keys[at] as string) };
 }
 
 export interface Csv extends Progress {

@@ -1,7 +1,7 @@
 /**
- * The table of the Data page, which is loaded on first use. The URL holds its filter, or else its page.
+ * The table of the Data page, which is loaded on first use. The URL holds its filter and order, or else its page.
  *
- * Without a filter, a page is one listing. With one, a search collects the matching keys, and a page reads the rows of
+ * Without a filter or an order, a page is one listing. With one, a search collects the matching keys, and a page reads the rows of
  * some of them. Their values stay live, but the matches are those of the search. So a row does not vanish when it is edited.
  */
 import type { ComponentChildren, VNode } from 'preact';
@@ -20,6 +20,8 @@ import { useJob } from './job.ts';
 import { type Column, columnsOf, listingOf, nameOf, readRow, type Row } from './rows.ts';
 import { type Matches, search, type Selection } from './scans.ts';
 import { Download, FilterForm, Folders } from './toolbar.ts';
+import { type Sort, sortOf } from './sort.ts';
+import { focusOpenEditor } from './editor.ts';
 
 // These share most of the table's code, so they load with it.
 export { RowDialog } from './typed/row-form.ts';
@@ -33,6 +35,7 @@ export interface TableProps {
 
 interface ViewProps extends TableProps {
   readonly selection: Selection;
+  readonly sort: Sort | undefined;
   readonly onRows: (rows: readonly Row[]) => void;
 }
 
@@ -41,6 +44,7 @@ export function Table(props: TableProps): VNode {
   const { space } = useSession();
   const collection = collectionUnder(useCatalog(), prefix);
   const selection = { space, prefix, filter: filterOf(params, collection) };
+  const sort = sortOf(params, collection);
   const [round, setRound] = useState(0);
   // The filter offers the columns of earlier pages too, because the current one may have no rows.
   const [columns, setColumns] = useState<readonly Column[]>([]);
@@ -53,10 +57,11 @@ export function Table(props: TableProps): VNode {
   const filterKey = keyOfFilter(selection.filter);
   return html`<${Folders} prefix=${prefix} />
     <div class="row rows-toolbar">
-      <${FilterForm} ...${selection} columns=${columns} onRepeat=${() => setRound(round + 1)} />
+      <${FilterForm} ...${selection} params=${params} columns=${columns} onRepeat=${() => setRound(round + 1)} />
       <${Download} key=${filterKey} selection=${selection} />
     </div>
-    <${selection.filter ? MatchingRows : AllRows} key=${filterKey + round} ...${props} selection=${selection} onRows=${onRows} />`;
+    <${(selection.filter ?? sort) ? MatchingRows : AllRows} key=${[filterKey, round, params['sort'], params['order']].join()}
+      ...${props} selection=${selection} sort=${sort} onRows=${onRows} />`;
 }
 
 /** The most columns that the filter offers. */
@@ -82,11 +87,11 @@ function AllRows(props: ViewProps): VNode {
 }
 
 function MatchingRows(props: ViewProps): VNode {
-  const { changes, selection } = props;
+  const { changes, selection, sort } = props;
   const { state, result, error: searchError, start, cancel } = useJob<Matches>();
-  const run = (): void => start((signal) => search(selection, signal));
+  const run = (): void => start((signal) => search(selection, signal, sort));
   useEffect(run, []);
-  const { keys = [], readCount = 0, warnings = [] } = result ?? {};
+  const { keys = [], matchCount = 0, readCount = 0, warnings = [] } = result ?? {};
   const [asked, setPage] = useState(0);
   const lastPage = Math.max(0, Math.ceil(keys.length / PAGE_SIZE) - 1);
   const page = Math.min(asked, lastPage);
@@ -94,13 +99,13 @@ function MatchingRows(props: ViewProps): VNode {
   const { rows, error } = useRows(changes, shown, page);
 
   const isRunning = state === 'running' || state === 'idle';
-  const found = `${plural(keys.length, 'match', 'matches')} in`;
+  const found = `${plural(matchCount, 'match', 'matches')} in`;
   const read = plural(readCount, 'row');
   const text = isRunning
     ? `Searching: ${found} ${read} so far…`
     : state === 'done'
-      ? `${found} ${read}.`
-      : `The search stopped early: ${found} the first ${read}.`;
+      ? `${selection.filter ? found : 'Sorted'} ${read}.`
+      : `The search stopped early: ${found} the first ${read}.${sort ? ' Only a complete search can be sorted.' : ''}`;
   const range = lastPage > 0 && ` Page ${formatCount(page + 1)} of ${formatCount(lastPage + 1)}.`;
   const status = html`${isRunning && html`<progress aria-label="Search" />`}<span>${[text, ...warnings].join(' ')}${range}</span>
     <button class="small" onClick=${isRunning ? cancel : run}>${isRunning ? 'Stop' : 'Search again'}</button>`;
@@ -145,13 +150,12 @@ interface RowsProps extends ViewProps {
   readonly error: Error | undefined;
   readonly empty: ComponentChildren;
   readonly status: ComponentChildren;
-  /** Another page closes the editor. */
   readonly page?: number;
   /** What First, Previous, Next and Last do, if they lead to another page. */
   readonly steps: readonly ((() => void) | false | undefined)[];
 }
 
-function Rows({ prefix, changes, rows, error, empty, status, page, steps, onRows }: RowsProps): VNode {
+function Rows({ prefix, params, sort, changes, rows, error, empty, status, page, steps, onRows }: RowsProps): VNode {
   useEffect(() => rows && onRows(rows), [rows]);
   // The buttons stay in place and focusable while a page loads, so that the keyboard focus is not lost.
   const pager = useMemo(() => ({ isShown: false }), []);
@@ -162,7 +166,7 @@ function Rows({ prefix, changes, rows, error, empty, status, page, steps, onRows
         pager.isShown &&
         html`<nav class="actions" aria-label="Pages of rows">${['First', 'Previous', 'Next', 'Last'].map(
           (text, at) =>
-            html`<button class="small" aria-disabled=${!steps[at]} onClick=${steps[at] || undefined}>${text}</button>`,
+            html`<button class="small" aria-disabled=${!steps[at]} onClick=${() => steps[at] && !focusOpenEditor() && steps[at]()}>${text}</button>`,
         )}</nav>`
       }
     </div>
@@ -170,6 +174,6 @@ function Rows({ prefix, changes, rows, error, empty, status, page, steps, onRows
     ${
       rows === undefined
         ? !error && html`<${Loading} />`
-        : html`<${Grid} key=${page} prefix=${prefix} rows=${rows} empty=${empty} onSaved=${(key: string) => notify(changes, key)} />`
+        : html`<${Grid} key=${page} prefix=${prefix} params=${params} sort=${sort} rows=${rows} empty=${empty} onSaved=${(key: string) => notify(changes, key)} />`
     }`;
 }

@@ -6,7 +6,7 @@ import { plural } from '../../format.ts';
 import { html } from '../../html.ts';
 import { saveFile } from '../../save-file.ts';
 import { usePoll } from '../../poll.ts';
-import { hrefOf, navigate } from '../../router.ts';
+import { hrefOf, navigate, type Params } from '../../router.ts';
 import { useSession } from '../../session.ts';
 import { ErrorNotice } from '../../states.ts';
 import { typedIn } from '../forms.ts';
@@ -19,6 +19,7 @@ import { TESTS } from './filter.ts';
 import { useJob } from './job.ts';
 import { type Column, labelOf, nameOf } from './rows.ts';
 import { type Csv, csvOf, type Selection } from './scans.ts';
+import { focusOpenEditor } from './editor.ts';
 
 /** The most links to longer prefixes, and the most requests that look for them. */
 const FOLDERS_MAX = 12;
@@ -54,12 +55,13 @@ async function foldersOf(space: RemoteSpace, prefix: string, signal: AbortSignal
 }
 
 interface FilterProps extends Selection {
+  readonly params: Params;
   readonly columns: readonly Column[];
   /** Called if the filter is applied unchanged. */
   readonly onRepeat: () => void;
 }
 
-export function FilterForm({ prefix, filter, columns, onRepeat }: FilterProps): VNode {
+export function FilterForm({ prefix, params, filter, columns, onRepeat }: FilterProps): VNode {
   const applied = {
     column: filter?.column ? nameOf(filter.column) : '',
     test: filter?.test ?? 'contains',
@@ -68,9 +70,10 @@ export function FilterForm({ prefix, filter, columns, onRepeat }: FilterProps): 
   const [typed, setTyped] = useState(applied);
   useEffect(() => setTyped(applied), Object.values(applied));
   const change = (name: string) => (event: Event) => setTyped((old) => ({ ...old, [name]: typedIn(event) }));
-  const base = { view: 'table', prefix: prefix || undefined };
+  const base = { view: 'table', prefix: prefix || undefined, sort: params['sort'], order: params['order'] };
   const submit = (event: Event): void => {
     event.preventDefault();
+    if (focusOpenEditor()) return;
     if (JSON.stringify(typed) === JSON.stringify(applied)) onRepeat();
     else navigate('data', { ...base, ...typed, column: typed.column || undefined });
   };

@@ -15,14 +15,7 @@ import { copyFilter, deadlineOf } from '../../../../crdts/deadlines/deadline.ts'
 import { deadlinePath } from '../../../../crdts/deadlines/deadline-path.ts';
 import type { Edit, Engine } from '../../../../crdts/engine/engine.ts';
 import type { Host } from '../../../../crdts/handles/host.ts';
-import {
-  endOfPrefix,
-  keyPrefixOf,
-  keysPrefix,
-  nameAt,
-  type Path,
-  TYPE_BYTES,
-} from '../../../../crdts/encoding/path.ts';
+import { endOfPrefix, keyPrefixOf, nameAt, type Path, TYPE_BYTES } from '../../../../crdts/encoding/path.ts';
 import { type Entry, expiryOf } from '../../../../crdts/records/record.ts';
 import { restoreRival, restoreValue } from '../../../../crdts/records/restore.ts';
 import { decodeValue, registerValue, removeRecord, rivals, setRegister } from '../../../../crdts/types/register.ts';
@@ -154,7 +147,8 @@ export interface UndeleteParts {
   /** Its records that have expired since, and stay away. */
   readonly expired: ReadonlySet<Path>;
   readonly target: FileTransfer;
-  readonly prefix: string;
+  /** The prefix of the paths. */
+  readonly start: Path;
   readonly withParts: boolean;
   readonly addsAmounts: boolean;
   readonly addsCounters: boolean;
@@ -192,8 +186,7 @@ export class Undelete {
 
   /** Throws the errors of a write, or the signal's reason. It is safe to repeat. */
   async run(): Promise<Omit<Undeleted, 'earlier'>> {
-    const { backup, target, prefix, isDryRun, signal } = this.#parts;
-    const start = keysPrefix(prefix);
+    const { backup, target, start, isDryRun, signal } = this.#parts;
     const remember = (isDone: boolean): Edit =>
       setRegister(
         lastUndeletePathOf(start),

@@ -22,6 +22,21 @@ describe.skipIf(!hasChromium)('undelete in the console', { timeout: 60_000 }, ()
     expect([...node.keys('')]).toEqual([MARKUP, 'p/tea']);
   });
 
+  test('it brings back one key without those that begin like it', async () => {
+    const node = await openNode({ backups: { dir: temporaryDir() } });
+    const keys = ['people/1', 'people/10'];
+    for (const key of keys) await node.register(key).set(1);
+    await node.backups.take();
+    for (const key of keys) await node.delete(key);
+    const page = await browser.open(node, { hash: '#/data?prefix=people%2F1' });
+    await page.getByRole('button', { name: 'Undelete' }).click();
+    await page.getByRole('button', { name: 'Only this' }).first().click();
+    await page.getByText('Keys to bring back: 1').waitFor();
+    await page.getByRole('button', { name: 'Bring back' }).click();
+    await page.getByText('Brought back 1 key.').waitFor();
+    expect([...node.keys('')]).toEqual(['people/1']);
+  });
+
   test('it adds an old amount to a stock that was entered again only when told to', async () => {
     const node = await openNode({ backups: { dir: temporaryDir() } });
     await node.stock('p/cup').add(5);
