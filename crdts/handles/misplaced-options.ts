@@ -12,6 +12,6 @@ export function refuseWriteOptions(argument: unknown): void {
   const option = WRITE_OPTIONS.find((name) => Reflect.get(argument, name) !== undefined);
   if (option === undefined) return;
   const name = option === 'idempotencyKey' ? 'operationId' : option;
-  const text = `This call has no option ${option}. Write through store.with({ ${name} }) instead.`;
+  const text = `This call has no option ${option}. Write through store.with({ ${name}: … }) instead.`;
   throw new HearsayError('InvalidOption', text, { option });
 }

@@ -16,7 +16,13 @@ export function afterEachTidy(): void {
 
 /** Runs the cleanup steps. A file whose tests share their stores passes it to `afterAll`. */
 export async function tidy(): Promise<void> {
-  for (const step of undo.splice(0).toReversed()) await step();
+  for (const step of undo.splice(0).toReversed())
+    try {
+      await step();
+    } catch (error) {
+      // A test may end while a leaf in memory is cut off.
+      if (codeOf(error) !== 'WritesUnsent') throw error;
+    }
 }
 
 /** A file that was being opened when its writer gave up may appear while its directory is removed. */

@@ -20,6 +20,9 @@ const READING_POST = /^\/v1\/(spaces\/[^/]+\/)?(backup|compare|differences|diges
 
 export const OPERATION_HEADER = 'idempotency-key';
 
+/** Begins a key that only guards against a browser's own repeat. The caller has not asked for a retry at another node. */
+export const RESEND_KEY_START = 'resend-';
+
 /** The routes whose writes take an idempotency key. */
 export const KEY_PATH = /^\/v1\/(spaces\/[^/]+\/)?(keys\/|rows\/|batch$)/;
 
@@ -118,7 +121,8 @@ export class Sender {
   ): Promise<Result> {
     if (ONE_NODE_ONLY.has(path) && this.#failover.nodes.length > 1)
       throw new ClientError('InvalidOption', `${path} acts on one node. Use a client that has only that node's URL.`);
-    const mayRetry = this.options.retryWrites === true && headers?.[OPERATION_HEADER] !== undefined;
+    const mayRetry =
+      this.options.retryWrites === true && headers?.[OPERATION_HEADER]?.startsWith(RESEND_KEY_START) === false;
     try {
       const send = (): Promise<Result> => this.#failover.send(kindOf(method, path, mayRetry), signal, attempt);
       return await (this.#renewal === undefined ? send() : renewing(this.#renewal, send, signal, upload ? 0 : 1));

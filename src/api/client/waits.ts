@@ -19,7 +19,7 @@
  * for 10 minutes, which is the longest timeout of a write.
  */
 import { type Answered, ClientError, type SendOptions } from './http.ts';
-import { KEY_PATH, OPERATION_HEADER, type Sender } from './sender.ts';
+import { KEY_PATH, OPERATION_HEADER, type Sender, RESEND_KEY_START } from './sender.ts';
 
 /** Below the 300 s of `fetch`, with time for the answer to arrive. */
 const WAIT_MAX_MS = 240_000;
@@ -66,7 +66,7 @@ export async function ask<Answer extends object>(
   // If the node has no room for another key, or a removal exceeds one batch, the request is sent again without one.
   const needsNoKey = (error: unknown): boolean => defined[OPERATION_HEADER] === undefined && cannotHaveKey(error);
   if (!isLong) {
-    const keyed = { ...options, headers: { [OPERATION_HEADER]: newName(), ...defined } };
+    const keyed = { ...options, headers: { [OPERATION_HEADER]: RESEND_KEY_START + newName(), ...defined } };
     return sender.ask<Answer>(method, path, keyed).catch((error: unknown) => {
       if (needsNoKey(error)) return sender.ask<Answer>(method, path, options);
       throw error;

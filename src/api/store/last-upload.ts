@@ -29,7 +29,7 @@ export function uploadBeforeClose(status: () => StoreStatus): Promise<HearsayErr
       await waitForUpload(() => unsentCount() > 0 && mayUpload(status()));
     }
     const count = unsentCount();
-    const text = `${count} writes reached no member, and are lost with this leaf in memory. Await synced() before close(), or give the leaf a dir.`;
+    const text = `This leaf in memory has closed with writes that reached no member: ${count}. Await synced() before close(), or give the leaf a dir.`;
     return count === 0 ? undefined : new HearsayError('WritesUnsent', text, { count });
   };
   return upload();

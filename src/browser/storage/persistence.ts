@@ -16,7 +16,7 @@ export function persistUnsentWork(store: Store): void {
   // A listener would make the store compute its status after every write.
   const timer = setInterval(() => {
     const status = store.status();
-    const isUnsent = unsentCountOf(status) > 0;
+    const isUnsent = unsentCountOf(status) > 0 && (status.links.length === 0 || status.leaf?.waitingFor !== undefined);
     if (isUnsent && wasUnsent) {
       clearInterval(timer);
       storage.persist().catch(() => {});

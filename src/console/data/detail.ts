@@ -57,7 +57,7 @@ export function Detail({ place: asked, prefix, changes }: DetailProps): VNode {
       if (await isInTrash(space, key)) return void ((await purge(space, place)) && location.assign(hrefTo()));
       if (await hasRowId(space, key)) return await trash(space, place, catalog, collection);
     }
-    const isRow = type === 'map' && fields.length === 0 && (await hasRowId(space, key));
+    const isRow = type === 'map' && fields.length === 0 && /.\/[^/]+$/s.test(key) && (await hasRowId(space, key));
     const returnText = isRow
       ? 'It goes to the trash, from where hearsay trash restore brings it back.'
       : 'Only a backup can bring it back, with Undelete.';

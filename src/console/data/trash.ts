@@ -14,7 +14,7 @@ export async function isInTrash(space: RemoteSpace, key: string): Promise<boolea
 }
 
 export const hasRowId = async (space: RemoteSpace, key: string): Promise<boolean> =>
-  (await space.rows.get(key, { fields: ['id'] })).fields.length > 0;
+  (await space.rows.get(key, { fields: ['id'] })).fields.some(({ type }) => type === 'register');
 
 export async function trash(
   space: RemoteSpace,

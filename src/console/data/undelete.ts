@@ -130,7 +130,7 @@ function Keys({ title, of: { count, keys }, onPick }: KeysProps): VNode | null {
   return html`<div>
     <strong>${title}: ${formatCount(count)}</strong>
     <ul class="undelete-keys mono small" aria-label=${title} tabindex="0">
-      ${keys.map((key) => html`<li><${Name} text=${key} />${onPick && html` <button class="small quiet" onClick=${() => onPick(key)}>Only this</button>`}</li>`)}
+      ${keys.map((key) => html`<li><${Name} text=${key} />${onPick && html` <button class="small" onClick=${() => onPick(key)}>Only this</button>`}</li>`)}
       ${count > keys.length && html`<li class="muted">and ${formatCount(count - keys.length)} more</li>`}
     </ul>
   </div>`;

@@ -109,7 +109,7 @@ describe.each(Object.entries(REMOVALS))('two tabs remove one %s at once', (name,
 
     if (refused.includes('1')) return;
     // Another writer's reset overrides this one, as on two devices.
-    if (name === 'counter') return expect(history.undo()).toBeUndefined();
+    if (name === 'counter') return expect(history.undo()?.skipped).toEqual(['n']);
     await history.undo();
     // The other tab has deleted the comment by itself, so it does not return with its task.
     if (name === 'cascade' && refused === '') {

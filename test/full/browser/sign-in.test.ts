@@ -25,7 +25,12 @@ async function setUp() {
   const { member, proxy } = await openProxied({ key });
   const name = `sign-in ${++pageCount}.`;
   const newTab = async (options: OpenOptions): Promise<Store> => {
-    const tab = await open({ name, join: [proxy.url], ...options });
+    const tab = await open({
+      name,
+      join: [proxy.url],
+      ...(typeof options.token === 'function' && { user: 'a' }),
+      ...options,
+    });
     later(() => tab.close());
     return tab;
   };

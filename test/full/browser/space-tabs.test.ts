@@ -73,7 +73,11 @@ test.each(['with', 'without'])(
     if (locks === 'without') vi.stubGlobal('navigator', {});
     const { proxy, newTab, arrives } = await setUp();
     const token = vi.fn(() => tokenOf('a'));
-    const tabs = [await newTab({ token }), await newTab({ token }), await newTab({ token })] as const;
+    const tabs = [
+      await newTab({ token, user: 'a' }),
+      await newTab({ token, user: 'a' }),
+      await newTab({ token, user: 'a' }),
+    ] as const;
     const [leader, second, third] = tabs;
     const ones = await Promise.all(tabs.map((tab) => tab.space('team:1')));
     const two = await third.space('team:2');
@@ -254,7 +258,10 @@ test.each(['open', 'closed'])('a write that a closed tab has left counts while t
 test('a lost right removes closed spaces, empties open ones in every tab, and hands back unsent writes', async () => {
   const { proxy, newTab, stored } = await setUp();
   let token = tokenOf('a');
-  const tabs = [await newTab({ token: () => token }), await newTab({ token: () => token })] as const;
+  const tabs = [
+    await newTab({ user: 'a', token: () => token }),
+    await newTab({ user: 'a', token: () => token }),
+  ] as const;
   const [leader, follower] = tabs;
   const lost = tabs.map((tab) => {
     const names: string[] = [];
@@ -405,18 +412,18 @@ describe('beside open({ space })', () => {
     await arrives('team:1', 1);
   });
 
-  test('its data is found in a new store whose user only the token function names', async () => {
+  test('its data is found in a new store before the token function has answered', async () => {
     const { proxy, token, newTab } = await setUp();
     proxy.cut();
     for (const space of ['team:1', 'team:2']) {
-      const old = await newTab({ token: () => token, space });
+      const old = await newTab({ user: 'a', token: () => token, space });
       await until(() => old.status().signIn?.user === 'a');
       await old.counter('n').add(1);
       await old.close();
     }
     let answer = (_: string): void => {};
     const answered = new Promise<string>((resolve) => (answer = resolve));
-    const tab = await newTab({ token: () => answered });
+    const tab = await newTab({ user: 'a', token: () => answered });
     const opening = tab.space('team:1');
     await (await tab.space('team:3')).close();
     expect(tab.status().device?.isSaved).toBe(false);
@@ -471,7 +478,7 @@ describe('destroy and the databases of open({ space })', () => {
     const { name, token, newTab, stored, traces } = await setUp();
     for (const [space, given] of [
       ['team:own', token],
-      ['team:foreign', () => tokenOf('c')],
+      ['team:foreign', tokenOf('c')],
     ] as const) {
       const team = await newTab({ token: given, space });
       await team.synced();

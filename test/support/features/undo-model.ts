@@ -152,12 +152,12 @@ export class UndoModel {
     if (verb === 'edit')
       return add({ row, writes: { ...removing(fieldsAfter(this.#batches, row), 'tag'), ...values }, votes: 2 ** n });
     if (verb === 'delete') return add({ row, hides: this.#rows });
-    for (const step of this.stack(user, verb)) {
-      const effect = this.#reversal(step);
-      if (effect !== undefined) return add(effect, step);
-      step.isSkipped = true;
-    }
-    return false;
+    const [step] = this.stack(user, verb);
+    if (step === undefined) return false;
+    const effect = this.#reversal(step);
+    if (effect !== undefined) return add(effect, step);
+    step.isSkipped = true;
+    return true;
   }
 
   #reversal(step: Batch): Effect | undefined {

@@ -108,7 +108,7 @@ export const HISTORY_ROUTES: readonly Route[] = [
     needs: 'admin',
     body: object({
       prefix: TEXT,
-      'exact?': { ...BOOLEAN, description: 'Take `prefix` for one whole key.' },
+      'exact?': { ...BOOLEAN, description: 'Treat `prefix` as one whole key.' },
       'backup?': { ...ID, description: 'Default: the one before the latest delete under the prefix.' },
       'parts?': { ...BOOLEAN, description: 'Also bring back what is missing inside keys that exist.' },
       'addAmounts?': { ...BOOLEAN, description: 'Add the old amount to a counter or stock that has begun again.' },

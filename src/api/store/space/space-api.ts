@@ -372,7 +372,8 @@ export class SpaceApi extends Handles<Write, WritingHost> {
    * Closes the store: commits pending writes, says goodbye to peers and releases the storage. New writes throw
    * `StorageClosed`. Rejects if the last commit fails, but still releases everything. Idempotent.
    *
-   * A leaf in memory first uploads its writes, and rejects with `WritesUnsent` if no member takes them.
+   * A leaf in memory first uploads its writes, and takes new ones until then. It rejects with `WritesUnsent` if no member
+   * gets them.
    */
   close(): Promise<void> {
     return this.#backend.close();

@@ -94,7 +94,7 @@ export interface UndoOptions {
 
 /** The write of an undo or redo. */
 export interface UndoWrite extends Write {
-  /** The keys in which something was left as it is, because somebody else has changed it since. */
+  /** The keys in which something was left as it is, because somebody else has changed it since, or it is purged. */
   readonly skipped: readonly string[];
 }
 

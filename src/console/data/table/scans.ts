@@ -55,7 +55,8 @@ export async function* search(selection: Selection, signal: AbortSignal, sort?: 
       largeCount += fields.filter((cell) => cell.value === undefined && isSame(cell, searched ?? cell)).length;
     if (largeCount > 0) warnings.push(`Nested maps too large to search: ${formatCount(largeCount)}.`);
     yield (last = { keys: sort ? [] : keys, matchCount: keys.length, readCount, warnings });
-    if (keys.length > ROWS_MAX) throw new Error(`More than ${plural(ROWS_MAX, 'row')} match. Narrow the filter.`);
+    if (keys.length > ROWS_MAX)
+      throw new Error(`More than ${plural(ROWS_MAX, 'row')} match. Use a longer prefix or a narrower filter.`);
   }
   if (sort === undefined) return;
   const order = [...keys.keys()].sort((a, b) => compareSortKeys(sortKeys[a], sortKeys[b], sort.isDescending));

@@ -54,7 +54,7 @@ export interface BackupsOperator {
 
 export interface UndeleteOptions {
   readonly prefix: string;
-  /** Takes `prefix` for one whole key, so `people/1` leaves out `people/10`. */
+  /** Treats `prefix` as one whole key, so `people/1` leaves out `people/10`. */
   readonly isExact?: boolean | undefined;
   /** The id of a backup. Default: the one before the latest delete under the prefix. */
   readonly backup?: string | undefined;

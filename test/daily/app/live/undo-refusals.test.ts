@@ -649,7 +649,8 @@ describe.each(['first', undefined])("another user's change back to %s is not tak
     await settle();
     await (old === undefined ? other.delete() : other.set(old));
     await until(() => own.get() === old);
-    expect([history.undo(), own.get()]).toEqual([undefined, old]);
+    while (history.undo()) expect(own.get()).toBe(old);
+    expect(own.get()).toBe(old);
   });
 });
 

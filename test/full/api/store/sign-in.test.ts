@@ -206,8 +206,8 @@ test('a listener that is added after open hears that the user is signed out', as
 test('a store keeps the claims and the user of its token, but not the token', async () => {
   const dir = temporaryDir();
   const token = tokenOf('a');
-  const first = await openLeaf({ dir, token: () => token });
-  await until(() => first.status().signIn?.user === 'a');
+  const first = await openLeaf({ dir, user: 'a', token: () => token });
+  await until(() => first.status().signIn?.tokenId !== null);
   await first.close();
   const stored = Buffer.concat(readdirSync(dir).map((name) => readFileSync(join(dir, name))));
   const secret = Buffer.from(token.slice(4), 'base64url').subarray(-32);

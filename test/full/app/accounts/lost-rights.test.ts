@@ -29,7 +29,7 @@ describe.each(['the leader', 'a follower'])('in %s', (role) => {
     const name = `lost rights ${++pageCount}`;
     let token = issueToken(key, { user: 'a', write: ['a/', 'team/'] });
     const newTab = async (): Promise<Store> => {
-      const tab = await open({ name, join: [proxy.url], token: () => token });
+      const tab = await open({ name, join: [proxy.url], user: 'a', token: () => token });
       later(() => tab.close());
       return tab;
     };

@@ -202,7 +202,7 @@ describe('undo', () => {
     await there.orders.update('a', { note: 'paid' });
     await there.products.update('cup', { left: { take: 1 } });
     await sync();
-    expect(undo()).toBeUndefined();
+    for (const key of ['orders/a', 'products/cup']) expect(undo()?.skipped).toContain(key);
     expect([here.left(), here.orders.count().get(), here.products.get('cup')?.left]).toEqual([4, 1, 1]);
   });
 });

@@ -47,7 +47,11 @@ describe.each([
   async function setUp() {
     const { member, proxy } = await openProxied({ key });
     await filesOf(member).put('a', bytes);
-    const leaf = await open({ join: [proxy.url], token: async () => issueToken(key, { user: 'ann', write: [''] }) });
+    const leaf = await open({
+      join: [proxy.url],
+      user: 'ann',
+      token: async () => issueToken(key, { user: 'ann', write: [''] }),
+    });
     await leaf.synced();
     return { member, proxy, leaf };
   }

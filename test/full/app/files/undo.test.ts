@@ -316,7 +316,7 @@ describe.each(Object.keys(DEVICES) as (keyof typeof DEVICES)[])('on %s', { timeo
     await settle();
     await filesOf(member).put('a/f', TWO);
     await until(() => store.has('a/f'));
-    expect([history.undo(), await read(store)]).toEqual([undefined, 'two']);
+    expect([history.undo()?.skipped, await read(store)]).toEqual([['a/f'], 'two']);
   });
 
   test('a file that somebody else has deleted meanwhile is not restored, and a notice says so', async () => {

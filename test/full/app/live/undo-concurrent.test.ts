@@ -148,7 +148,7 @@ describe.each(['a leaf', 'a follower tab'])('on %s', (device) => {
       await ann.counter('n').add(3);
       await apart(() => Promise.all([bob.counter('n').reset(), bob.counter('n').add(4)]));
       await settle();
-      expect(anns.undo()).toBeUndefined();
+      expect(anns.undo()?.skipped).toEqual(['n']);
       await expectAll(countOf, 4);
     });
 

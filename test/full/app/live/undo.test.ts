@@ -291,7 +291,7 @@ describe('the history', () => {
 });
 
 describe("other people's changes", () => {
-  test('a value that somebody has overwritten stays, and the step before it is undone instead', () => {
+  test('a value that somebody has overwritten stays, and only the next undo reverts the step before it', () => {
     const { a, b, history, sync } = pair();
     void a.register('y').set('mine');
     void a.register('x').set(1);
@@ -302,6 +302,8 @@ describe("other people's changes", () => {
     void history.undo();
     expect(a.register('x').get()).toBe(5);
     expect(history.undo()?.skipped).toEqual(['x']);
+    expect(a.register('y').get()).toBe('mine');
+    void history.undo();
     expect([contents(a), history.canUndo.get()]).toEqual([[['x', 'register', 5]], false]);
   });
 
@@ -311,7 +313,7 @@ describe("other people's changes", () => {
       void store.register('x').set(1);
       sync();
     }
-    expect([history.undo(), a.register('x').get()]).toEqual([undefined, 1]);
+    expect([history.undo()?.skipped, a.register('x').get()]).toEqual([['x'], 1]);
   });
 
   test('undoing a write uncovers a concurrent one', () => {
@@ -335,7 +337,7 @@ describe("other people's changes", () => {
       void b.set('s')[method]('x');
       sync();
     }
-    expect(history.undo()).toBeUndefined();
+    expect(history.undo()?.skipped).toEqual(['s']);
   });
 
   test("an addition is undone among others' additions, but not after a reset", () => {
@@ -348,7 +350,7 @@ describe("other people's changes", () => {
     sync();
     void b.batch(() => [b.counter('n').reset(), b.counter('n').add(1)]);
     sync();
-    expect([history.undo(), history.redo(), a.counter('n').get()]).toEqual([undefined, undefined, 1]);
+    expect([history.undo()?.skipped, history.redo()?.skipped, a.counter('n').get()]).toEqual([['n'], ['n'], 1]);
   });
 
   test('an addition that a concurrent reset has cancelled is not subtracted', () => {
@@ -397,7 +399,7 @@ describe("other people's changes", () => {
     sync();
     void b.list('l').move(2, 1);
     sync();
-    expect([history.undo(), [...a.list('l')]]).toEqual([undefined, ['b', 'a', 'c']]);
+    expect([history.undo()?.skipped, [...a.list('l')]]).toEqual([['l'], ['b', 'a', 'c']]);
   });
 });
 
@@ -419,7 +421,7 @@ describe('rows', () => {
     sync();
     void theirs.delete('1');
     sync();
-    expect([history.undo(), contents(a)]).toEqual([undefined, []]);
+    expect([history.undo()?.skipped, contents(a)]).toEqual([['todos/1'], []]);
   });
 
   test('a delete wins over a concurrent undo', () => {
@@ -487,7 +489,7 @@ describe('rows', () => {
     sync();
     void theirs.update('2', { title: 'milk' });
     sync();
-    expect([history.undo(), mine.get('2')?.title]).toEqual([undefined, 'milk']);
+    expect([history.undo()?.skipped, mine.get('2')?.title]).toEqual([['todos/2'], 'milk']);
   });
 
   test('a row that somebody has inserted again is not mixed with the deleted one', () => {
@@ -496,7 +498,10 @@ describe('rows', () => {
     sync();
     void theirs.insert({ id: '1', title: 'milk' });
     sync();
-    expect([history.undo(), mine.get('1')]).toEqual([undefined, { ...tea, title: 'milk', votes: 0, tags: [] }]);
+    expect([history.undo()?.skipped, mine.get('1')]).toEqual([
+      ['todos/1'],
+      { ...tea, title: 'milk', votes: 0, tags: [] },
+    ]);
   });
 
   test('a row that somebody has inserted again does not get a tag of the deleted one', () => {
@@ -505,7 +510,7 @@ describe('rows', () => {
     sync();
     void theirs.insert({ id: '1', title: 'milk' });
     sync();
-    expect([history.undo(), mine.get('1')?.tags]).toEqual([undefined, []]);
+    expect([history.undo()?.skipped, mine.get('1')?.tags]).toEqual([['todos/1'], []]);
   });
 
   test.each([{ done: true }, { votes: { add: 1 } }, { tags: { add: ['y'] } }, { tags: [] }])(
@@ -516,7 +521,7 @@ describe('rows', () => {
       sync();
       void theirs.update('2', patch);
       sync();
-      expect([history.undo(), mine.get('2')]).toEqual([undefined, theirs.get('2')]);
+      expect([history.undo()?.skipped, mine.get('2')]).toEqual([['todos/2'], theirs.get('2')]);
     },
   );
 

@@ -121,7 +121,14 @@ function replace(member: Member, key: ClusterKey) {
 }
 
 const openLeaf = (member: Member, dir: string, token: OpenOptions['token']): Promise<Store> =>
-  openStore({ dir, role: 'leaf', durability: 'relaxed', token, join: [urlOf(member)] });
+  openStore({
+    dir,
+    role: 'leaf',
+    durability: 'relaxed',
+    token,
+    ...(typeof token === 'function' && { user: 'u' }),
+    join: [urlOf(member)],
+  });
 
 const bytesIn = (dir: string, except = /^$/): string =>
   readdirSync(dir)

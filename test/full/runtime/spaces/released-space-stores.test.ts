@@ -70,7 +70,7 @@ describe.skipIf(!hasRelease(RELEASE))(`open({ space }) and ${RELEASE}`, () => {
     await before.close();
 
     let token: string | null = null;
-    const leaf = await openOf('current', { ...asLeaf, token: () => token });
+    const leaf = await openOf('current', { ...asLeaf, user: 'ann', token: () => token });
     expect(new Set(leaf.set('set').values())).toEqual(new Set(['sent', 'unsent']));
     const signIn = { user: 'ann', write: [''] };
     expect(leaf.status()).toMatchObject({ node, unsaved, signIn, hasSynced: true, peers: { isPaused: true } });

@@ -241,7 +241,7 @@ test('a leaf that loses its right evicts the space, and withholds its unsent wri
   await first.synced();
   await first.close();
   let token = tokenFor('team:7');
-  const leaf = await openLeaf(member, 'team:7', { dir, join: [], token: () => token });
+  const leaf = await openLeaf(member, 'team:7', { dir, join: [], user: 'ann', token: () => token });
   await leaf.register('draft').set('unsent');
   token = tokenFor('team:8');
   await leaf.renewToken();
@@ -279,7 +279,7 @@ test('after the deletion of its space, a leaf stops dialling and can export its 
 
 test('a directory keeps a deleted space, with its unsent writes, through restarts and new tokens', async () => {
   const [member] = await cluster();
-  const options = { dir: temporaryDir(), token: () => tokenFor('team:7') };
+  const options = { dir: temporaryDir(), user: 'ann', token: () => tokenFor('team:7') };
   const first = await openLeaf(member, 'team:7', options);
   await first.register('plan').set('sent');
   await first.synced();
