@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { collection, defineCollection } from '../../../../src/app/collections/index.ts';
 import { undoHistory } from '../../../../src/app/live/index.ts';
-import { open, type Store } from '../../../../src/index.ts';
+import { open } from '../../../../src/index.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { freePort } from '../../../support/network/ports.ts';
 import { afterEachTidy, codeThrown, openStore, temporaryDir } from '../../../support/stores.ts';
@@ -17,24 +17,26 @@ const newLeaf = (address: unknown) => openStore({ storage: 'memory', role: 'leaf
 test.each([{ w: 3 }, { operationId: 'once' }, { idempotencyKey: 'once' }])(
   'a write refuses %o as its last argument, and writes nothing',
   async (options) => {
-    const store: any = await openStore();
-    const rows: any = collection(store as Store, todos);
+    const store = await openStore();
+    const rows = collection(store, todos);
+    // The types allow no such argument.
+    const extra = [options] as unknown as [];
     await rows.insert({ id: 'a' });
     const calls = [
-      () => store.counter('c').add(1, options),
-      () => store.counter('c').subtract(1, options),
-      () => store.register('r').set(1, options),
-      () => store.set('s').remove(1, options),
-      () => store.list('l').clear(options),
-      () => store.stock('t').add(1, options),
-      () => store.delete('todos/a', options),
-      () => store.batch(() => store.counter('c').add(1), options),
-      () => store.with({}).batch(() => store.counter('c').add(1), options),
-      () => rows.insert({ id: 'b' }, options),
-      () => rows.update('a', { title: 'Tea' }, options),
-      () => rows.move('a', { after: null, ...options }),
-      () => rows.delete('a', options),
-      () => rows.restore('a', options),
+      () => store.counter('c').add(1, ...extra),
+      () => store.counter('c').subtract(1, ...extra),
+      () => store.register('r').set(1, ...extra),
+      () => store.set('s').remove(1, ...extra),
+      () => store.list('l').clear(...extra),
+      () => store.stock('t').add(1, ...extra),
+      () => store.delete('todos/a', ...extra),
+      () => store.batch(() => store.counter('c').add(1), ...extra),
+      () => store.with({}).batch(() => store.counter('c').add(1), ...extra),
+      () => rows.insert({ id: 'b' }, ...extra),
+      () => rows.update('a', { title: 'Tea' }, ...extra),
+      () => rows.move('a', { after: null, ...(options as object) }),
+      () => rows.delete('a', ...extra),
+      () => rows.restore('a', ...extra),
     ];
     for (const call of calls) expect(codeThrown(call), String(call)).toBe('InvalidOption');
     expect([[...store.keys()], rows.get('a')]).toEqual([['todos/a'], { id: 'a', title: '' }]);
