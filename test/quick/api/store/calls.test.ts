@@ -40,7 +40,7 @@ test.each([{ w: 3 }, { operationId: 'once' }, { idempotencyKey: 'once' }])(
     ];
     for (const call of calls) expect(codeThrown(call), String(call)).toBe('InvalidOption');
     expect([[...store.keys()], rows.get('a')]).toEqual([['todos/a'], { id: 'a', title: '' }]);
-    ['a'].forEach(rows.delete);
+    await Promise.all(['a'].map(rows.delete));
     expect(rows.get('a')).toBeUndefined();
   },
 );
