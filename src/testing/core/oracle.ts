@@ -14,7 +14,7 @@ import { type Actor, type Dot, formatActor } from '../../../crdts/causality/dot.
 import { numberOfKey } from '../../../crdts/engine/engine.ts';
 import { deletedNames } from '../../../crdts/records/deleted-names.ts';
 import { isPresent } from '../../../crdts/handles/handles.ts';
-import { type Path, parsePath, SYSTEM } from '../../../crdts/encoding/path.ts';
+import { type Path, parsePath, SYSTEM, keyPrefixOf } from '../../../crdts/encoding/path.ts';
 import { type Entry, expiryOf, ofKind, type StoredRecord, TOMBSTONE } from '../../../crdts/records/record.ts';
 import { isTransferPath } from '../../../crdts/stocks/stock-path.ts';
 import { counterValue } from '../../../crdts/types/counter.ts';
@@ -26,6 +26,7 @@ import { isOn, isSame, ROW_SPACE, rowOf, ROWS, ROWS_END, TOMBSTONE_INDEX, TOMBST
 import { type DotId, dotId, dotOf, idOf, type ProcessRun, type SimulatedEvent } from './event.ts';
 import { countingOf, type Expected, expectedOf } from './expected.ts';
 import { Losses } from './losses.ts';
+import { MARK_SUFFIX } from '../../../crdts/deletes/mark-path.ts';
 
 export class Oracle {
   readonly #events = new Map<DotId, SimulatedEvent>();
@@ -258,12 +259,14 @@ export class Oracle {
 
   /**
    * Checks an event that no operation of the schedule requested. It may only write a system record, move a share of a
-   * stock, or delete an expired record. `wallMs` is the latest time that the node may assume.
+   * stock, delete an expired record, or repair or purge a deleted row. `wallMs` is the latest time that the node may assume.
    */
   checkOwnWork(event: SimulatedEvent, disk: SimulatedDisk, wallMs: number): void {
     if (event.path.startsWith(SYSTEM) || isTransferPath(event.path)) return;
     const expires = expiryOf(rowOf(disk.before(ROWS + event.path)).entries);
     if (event.entry.kind === TOMBSTONE && expires !== 0 && expires + this.#expiryGraceMs <= wallMs) return;
+    const mark = keyPrefixOf(event.path) + MARK_SUFFIX;
+    if ([...this.#events.values()].some((each) => each !== event && each.path === mark)) return;
     failure(
       'UninvitedWrite',
       `${event.run.name} wrote ${this.nameOf(event.id)} unprompted to a record that has not expired.`,
