@@ -14,14 +14,18 @@ export function afterEachTidy(): void {
   afterEach(tidy);
 }
 
+/** Throws any other error than `WritesUnsent`, because a test may end while a leaf in memory is cut off. */
+export function unlessUnsent(error: unknown): void {
+  if (codeOf(error) !== 'WritesUnsent') throw error;
+}
+
 /** Runs the cleanup steps. A file whose tests share their stores passes it to `afterAll`. */
 export async function tidy(): Promise<void> {
   for (const step of undo.splice(0).toReversed())
     try {
       await step();
     } catch (error) {
-      // A test may end while a leaf in memory is cut off.
-      if (codeOf(error) !== 'WritesUnsent') throw error;
+      unlessUnsent(error);
     }
 }
 

@@ -4,6 +4,7 @@ import { afterEach, beforeEach, expect, vi } from 'vitest';
 import { open as openInPage } from '../../../src/browser/open.ts';
 import { generateKey, open, type OpenOptions, type Store } from '../../../src/index.ts';
 import { current, SimulatedLine, webSocketOver } from './simulated-line.ts';
+import { unlessUnsent } from '../stores.ts';
 
 export const URL = 'http://127.0.0.1:1';
 
@@ -12,7 +13,7 @@ const stores: Store[] = [];
 export function inSimulatedTime(): void {
   beforeEach(() => void vi.useFakeTimers());
   afterEach(async () => {
-    await settled(Promise.all(stores.splice(0).map((store) => store.close())));
+    await settled(Promise.all(stores.splice(0).map((store) => store.close().catch(unlessUnsent))));
     vi.useRealTimers();
     vi.unstubAllGlobals();
   });

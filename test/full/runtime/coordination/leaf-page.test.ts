@@ -118,7 +118,7 @@ test.each([
   const { member, newTab } = await setUp({ key: generateKey() });
   const token = () =>
     outcome === true ? member.issueToken({ user: 'u', write: [''] }) : member.createToken({ name: 't', mode: 'write' });
-  const tab = await newTab({ token });
+  const tab = await newTab({ token, user: 'u' });
   await tab.agreed('k').get(PATIENT);
   const { context } = (member as unknown as { spaceHost: { context: SpaceContext } }).spaceHost;
   const gateway = await context.features.agreement!.gateway();
