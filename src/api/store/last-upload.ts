@@ -35,6 +35,7 @@ export function uploadBeforeClose(status: () => StoreStatus): Promise<HearsayErr
   return upload();
 }
 
+/** A first dial begins after a short random delay, so a target that waits and has not failed still counts. */
 const mayUpload = ({ state, peers }: StoreStatus): boolean =>
   state === 'open' &&
-  peers.targets.some(({ state, failures }) => state === 'linked' || (state === 'dialling' && failures === 0));
+  peers.targets.some(({ state, failures }) => state === 'linked' || (state !== 'idle' && failures === 0));
