@@ -5,9 +5,11 @@ import { describeWithheld, refusedActions, withheldWrites } from 'hearsay/accoun
 import { collection } from 'hearsay/collections';
 import { liveStatus, reloadApp } from 'hearsay/live';
 import { codeOf } from './barcodes.js';
-import { counted, lacksAccess, leftOf, problemOf, shortageOf, standingOf, unsavedOf } from './messages.js';
+import { basket } from './basket.js';
+import * as say from './messages.js';
 import { drawList, element, show } from './page.js';
 import { askRefund } from './refund.js';
+import { lastScan } from './scanner.js';
 import * as shop from './shop.js';
 
 const { centsOf, dayOf, isStrict, money, nameOf, ORDERS, PRODUCTS, totalOf } = shop;
@@ -37,7 +39,7 @@ const store = await open({ name: 'shop', appVersion: 1, join, interests: heldOn(
 });
 
 const products = collection(store, PRODUCTS);
-const stockOf = (id) => shop.stockOf(store, id);
+const stockOf = (id, name) => shop.stockOf(store, id, name);
 const status = liveStatus(store);
 const refused = refusedActions(store, [PRODUCTS, ORDERS]);
 const withheld = withheldWrites(store);
@@ -62,8 +64,6 @@ function matching(search) {
   return [...scanned, ...others.filter(({ id }) => !scanned.some((each) => each.id === id))];
 }
 
-/** The lines of the next order, by product id, or by the scanned text of an unknown item. Refunds have their own keys. */
-const basket = new Map();
 let today;
 let search = '';
 let [frame, typing] = [0, 0];
@@ -83,33 +83,37 @@ function askPrice(name) {
 /** `item` is a line without its count. Its `product` is null if it is not in the list, and its `cents` if it has no price. */
 function addToBasket(key, item) {
   if (element('refund-mode').checked) return addRefund(item);
-  const count = (basket.get(key)?.count ?? 0) + 1;
+  const count = (basket.lines.get(key)?.count ?? 0) + 1;
   const left = item.isStrict ? stockOf(item.product).get() : Infinity;
-  if (count > left) return show('notice', 'bad', shortageOf(item.name, left));
+  if (count > left) return show('notice', 'bad', say.shortageOf(item.name, left));
   show('notice', '', '');
-  const cents = basket.get(key)?.cents ?? item.cents ?? askPrice(item.name);
+  const cents = basket.lines.get(key)?.cents ?? item.cents ?? askPrice(item.name);
   if (cents !== null) setLine(key, { ...item, cents, count });
   reveal(key);
 }
 
 const reveal = (key) =>
-  element('basket').children[[...basket.keys()].indexOf(key)]?.scrollIntoView({ block: 'nearest' });
+  element('basket').children[[...basket.lines.keys()].indexOf(key)]?.scrollIntoView({ block: 'nearest' });
 
 /** If all known sales had one price, the till proposes that. Otherwise only the cashier can tell what was paid. */
 function addRefund(item) {
+  const isSame = ({ product, name, count }) => count < 0 && product === item.product && name === item.name;
+  const same = [...basket.lines.values()].filter(isSame);
+  const sold = item.isStrict ? stockOf(item.product, 'sold').get() : Infinity;
+  if (same.reduce((sum, { count }) => sum - count, 1) > sold)
+    return show('notice', 'bad', say.unsoldOf(item.name, sold));
   show('notice', '', '');
   const paid = shop.pricesPaid(store, today.day, item);
-  const isSame = ({ product, name, count }) => count < 0 && product === item.product && name === item.name;
   const add = (cents) => mergeRefund({ ...item, cents, count: -1 });
   if (paid.length === 1) return add(paid[0].cents);
-  askRefund({ name: item.name, paid, listCents: item.cents, cents: [...basket.values()].findLast(isSame)?.cents }, add);
+  askRefund({ name: item.name, paid, listCents: item.cents, cents: same.at(-1)?.cents }, add);
 }
 
 function editRefund(key, line) {
   const product = line.product === null ? undefined : products.get(line.product);
   const paid = shop.pricesPaid(store, today.day, line);
   askRefund({ name: line.name, paid, listCents: product ? centsOf(product) : null, cents: line.cents }, (cents) => {
-    basket.delete(key);
+    basket.set(key, { count: 0 });
     mergeRefund({ ...line, cents });
   });
 }
@@ -117,13 +121,12 @@ function editRefund(key, line) {
 /** Each amount has its own line, apart from a sale of the same product. A product's id has no slash. */
 function mergeRefund(line) {
   const key = `refund/${line.cents}/${line.product ?? `/${line.name}`}`;
-  setLine(key, { ...line, count: line.count + (basket.get(key)?.count ?? 0) });
+  setLine(key, { ...line, count: line.count + (basket.lines.get(key)?.count ?? 0) });
   reveal(key);
 }
 
 function setLine(key, line) {
-  if (line.count === 0) basket.delete(key);
-  else basket.set(key, line);
+  basket.set(key, line);
   draw();
 }
 
@@ -134,20 +137,26 @@ function choose(product) {
   else addToBasket(product.id, { ...item, isStrict: isStrict(product, stockOf(product.id)) });
 }
 
-/** Otherwise the next scan would be appended to the text. */
 function clearSearch() {
   element('search').value = '';
   showMatches();
 }
 
-// A scanner types the digits of a barcode, and then Enter.
+function productsFor(text) {
+  const scanned = shop.productsWith(store, text);
+  // A barcode that only begins like another is not that product's.
+  return scanned.length > 0 || /^\d+$/.test(codeOf(text)) ? scanned : matching(text);
+}
+
 element('finder').onsubmit = (event) => {
   event.preventDefault();
-  const text = element('search').value.trim();
-  if (text === '') return;
-  const [scanned, code] = [shop.productsWith(store, text), codeOf(text)];
-  // A barcode that only begins like another is not that product's.
-  const found = scanned.length > 0 || /^\d+$/.test(code) ? scanned : matching(text);
+  const typed = element('search').value.trim();
+  if (typed === '') return;
+  // The field may have had text before the scan. If all of it names a product, it was only typed unevenly.
+  const text = productsFor(typed).length > 0 ? typed : lastScan() || typed;
+  const [found, code] = [productsFor(text), codeOf(text)];
+  element('search').value = text;
+  showMatches();
   if (found.length > 1) return show('notice', 'warning', `Several products match ${text}. Tap one.`);
   clearSearch();
   if (found.length === 1) choose(found[0]);
@@ -182,7 +191,7 @@ async function act(action, success) {
     show(
       'notice',
       'bad',
-      isKept ? `${success} It is not saved yet: keep this page open.` : problemOf(error, nameAt, tillNameOf),
+      isKept ? `${success} It is not saved yet: keep this page open.` : say.problemOf(error, nameAt, tillNameOf),
     );
     return isKept;
   } finally {
@@ -193,18 +202,31 @@ async function act(action, success) {
 
 function nameAt(key) {
   const id = key.slice(key.indexOf('/') + 1);
-  return basket.get(id)?.name ?? nameOf(products.get(id) ?? { id });
+  return basket.lines.get(id)?.name ?? nameOf(products.get(id) ?? { id });
 }
 
+const receiptOf = (total) => (total < 0 ? `Refunded ${money(-total)}.` : `Sold for ${money(total)}.`);
+
 element('sell').onclick = async () => {
-  const [lines, now] = [[...basket.values()], new Date()];
-  const total = totalOf(lines);
-  const sell = () => follow(dayOf(now)).then(() => shop.sell(store, lines, nameOfTill(), now));
-  if (await act(sell, total < 0 ? `Refunded ${money(-total)}.` : `Sold for ${money(total)}.`)) basket.clear();
+  if (dropSoldBasket()) return draw();
+  const [lines, now] = [[...basket.lines.values()], new Date()];
+  const [id, day] = [`${now.getTime()}-${tillId.slice(0, 8)}`, dayOf(now)];
+  basket.save({ id, day });
+  const sell = () => follow(day).then(() => shop.sell(store, lines, nameOfTill(), now, id));
+  if (await act(sell, receiptOf(totalOf(lines)))) basket.clear();
   // The next customer is a sale again.
-  if (basket.size === 0 && element('refund-mode').checked) element('sales-mode').checked = true;
+  if (basket.lines.size === 0 && element('refund-mode').checked) element('sales-mode').checked = true;
   draw();
 };
+
+/** A reload may come between the write of an order and the emptying of its basket. Returns whether it has. */
+function dropSoldBasket() {
+  const order = basket.order && shop.ordersOf(store, basket.order.day).get(basket.order.id);
+  if (!order) return false;
+  basket.clear();
+  show('notice', 'good', receiptOf(order.cents));
+  return true;
+}
 
 // ---------------------------------------------------------------- keeping stock
 
@@ -226,12 +248,12 @@ function editStock(product) {
   };
   form.onsubmit = ({ submitter }) => {
     const count = element('count').valueAsNumber;
+    // The rest would be a shortfall, which reads as sales.
+    if (submitter.value === 'take' && count > left.get())
+      return show('notice', 'bad', say.writeOffProblemOf(name, left.get()));
     const actions = {
       add: [() => counting(() => left.add(count)), `${name}: ${count} delivered.`],
-      take: [
-        () => counting(() => shop.takeFrom(left, { count, isStrict: isLimited })),
-        `${name}: ${count} written off.`,
-      ],
+      take: [() => left.take(count, { hasHappened: left.allowsShortfall }), `${name}: ${count} written off.`],
       recount: [() => counting(() => left.recount(count)), `${name}: ${count} on the shelf.`],
       reserve: [() => left.reserve(count, { isStanding: true }), `${name}: this till keeps up to ${count}.`],
     };
@@ -253,7 +275,7 @@ function describeProduct(product) {
     key: product.id,
     name: nameOf(product),
     price: centsOf(product) === null ? 'No price' : money(centsOf(product)),
-    left: leftOf(left, isLimited),
+    left: say.leftOf(left, isLimited),
     share: isLimited && left.share > 0 ? `${left.share} reserved` : '',
     tone: isLimited && product.left === 0 ? 'out' : '',
     onTap: () => choose(product),
@@ -270,7 +292,7 @@ const describeLine = ([key, line]) => ({
 
 function describeShortfall(product) {
   const { shortfall } = stockOf(product.id);
-  const what = `${nameOf(product)}: ${shortfall} more sold than were in stock.`;
+  const what = `${nameOf(product)}: ${shortfall} more sold or written off than were in stock.`;
   return shortfall === 0 ? [] : { key: product.id, what, onTap: () => editStock(product) };
 }
 
@@ -287,31 +309,29 @@ function unsavedWork() {
 
 const describeUnsaved = ({ id, reason, rows, dismiss }) => ({
   key: id,
-  what: `Not saved. ${unsavedOf(rows)}`,
+  what: `Not saved. ${say.unsavedOf(rows)}`,
   reason,
   onTap: () => confirm('This is the only record of it. Dismiss it?') && act(dismiss, 'Dismissed.'),
 });
 
 function draw() {
-  const [lines, orders] = [[...basket.values()], today.orders.get()];
+  const [lines, orders] = [[...basket.lines.values()], today.orders.get()];
   const [total, unsaved] = [totalOf(lines), unsavedWork()];
   drawList('products', (search === '' ? catalogue.get() : matching(search)).map(describeProduct));
-  drawList('basket', [...basket].map(describeLine));
+  drawList('basket', [...basket.lines].map(describeLine));
   drawList('shortfalls', element('stock-mode').checked ? soldOut.get().flatMap(describeShortfall) : []);
   drawList('unsaved', unsaved.map(describeUnsaved));
-  element('access').hidden = !lacksAccess(status.get());
-  element('empty').hidden = catalogue.get().length > 0 || status.get().isLoading || lacksAccess(status.get());
+  element('access').hidden = !say.lacksAccess(status.get());
+  element('empty').hidden = catalogue.get().length > 0 || status.get().isLoading || say.lacksAccess(status.get());
   element('more').hidden = element('products').children.length < TILES_MAX;
   element('update').hidden = status.get().updateRequired === undefined;
-  // A reload would empty the basket.
-  element('update').disabled = lines.length > 0;
   element('sell').disabled = lines.length === 0;
   show('verb', '', total < 0 ? 'Refund' : 'Sell');
   show('total', '', money(Math.abs(total)));
   show('name', '', nameOfTill());
   show('takings', '', money(orders.reduce((sum, { cents }) => sum + cents, 0)));
-  show('orders', '', counted(orders.length, 'order'));
-  show('standing', ...standingOf(status.get(), unsaved.length > 0));
+  show('orders', '', say.counted(orders.length, 'order'));
+  show('standing', ...say.standingOf(status.get(), unsaved.length > 0));
 }
 
 function redraw() {
@@ -332,6 +352,7 @@ function follow(day) {
 /** A timer for midnight would miss a sleeping tablet or a corrected clock. And no live value follows a share or a shortfall. */
 function tick() {
   void follow(dayOf(new Date()));
+  if (!element('till').disabled) dropSoldBasket();
   redraw();
 }
 

@@ -41,23 +41,33 @@ export function leftOf(left, isStrict) {
 
 export const shortageOf = (name, left) => (left === 0 ? `${name} is sold out.` : `${name}: only ${left} left.`);
 
+export const unsoldOf = (name, sold) => `${name}: ${sold === 0 ? 'none' : `only ${sold}`} sold and not yet refunded.`;
+
+export const writeOffProblemOf = (name, left) => `${name}: nothing was written off. The stock has ${left} left.`;
+
 /** `nameAt` returns the name of the product under a key, and `tillNameOf` that of the till with an id, if it has one. */
 export function problemOf({ code, facts, message }, nameAt, tillNameOf) {
-  if (code === 'SoldOut') return shortageOf(nameAt(facts.key), facts.left ?? 0);
+  const isRefund = facts?.fields?.[0] === 'sold';
+  if (code === 'SoldOut') return (isRefund ? unsoldOf : shortageOf)(nameAt(facts.key), facts.left ?? 0);
   if (code !== 'ShareUnreachable') return message;
   const holders = (facts.shares ?? []).map(
     ({ holder, name, share }) => `${tillNameOf(holder) ?? name ?? 'another till'} (${share})`,
   );
-  if (holders.length === 0) return `${nameAt(facts.key)} is in stock, but not available here yet. Try again later.`;
-  return `${nameAt(facts.key)} is in stock, but held by ${holders.join(', ')}, which this till cannot reach.`;
+  const start = `${nameAt(facts.key)} ${isRefund ? 'cannot be refunded now. Its sale is' : 'is in stock, but'}`;
+  if (holders.length === 0) return `${start} not available here yet. Try again later.`;
+  return `${start} held by ${holders.join(', ')}, which this till cannot reach.`;
 }
 
-/** Describes the orders and additions among the rows of refused or withheld writes. */
+/** Describes the rows of refused or withheld writes. An order stands for its takes too. */
 export function unsavedOf(rows) {
   const orders = rows.filter(({ values }) => values.lines !== undefined).map(({ values }) => orderOf(values));
-  const added = rows.filter(({ values }) => values.left?.add > 0);
-  const texts = [...orders, ...added.map(({ id, values }) => `${values.left.add} × ${id} not added to the stock.`)];
-  return texts.join(' ') || `A change of ${rows.map(({ id }) => id).join(', ') || "this till's name"}.`;
+  const counts = rows.flatMap(({ id, values: { left } }) => [
+    ...(left?.add > 0 ? [`${left.add} × ${id} not added to the stock.`] : []),
+    ...(left?.take > 0 && orders.length === 0 ? [`${left.take} × ${id} not taken from the stock.`] : []),
+  ]);
+  return (
+    [...orders, ...counts].join(' ') || `A change of ${rows.map(({ id }) => id).join(', ') || "this till's name"}.`
+  );
 }
 
 function orderOf({ at, lines }) {

@@ -6,6 +6,21 @@ function setText(part, text) {
   if (part.textContent !== text) part.textContent = text;
 }
 
+// The first click of a double click may remove a line or close a dialog. The second must not press what was behind it.
+let pressed = null;
+addEventListener(
+  'click',
+  (event) => {
+    const button = event.target.closest('button');
+    if (event.detail < 2) pressed = button;
+    else if (button !== null && button !== pressed) {
+      event.preventDefault();
+      event.stopPropagation();
+    }
+  },
+  { capture: true },
+);
+
 export function show(id, tone, text) {
   element(id).className = tone;
   setText(element(id), text);

@@ -2,7 +2,8 @@
  * The shop's data, and the writes that change it. This file also runs in Node, for `npm test` and `npm run schema`.
  *
  * `left` is a stock. That of a teapot allows a shortfall: the customer holds it, so the sale always succeeds. That of a
- * ticket is strict: no two tills can sell the same one.
+ * ticket is strict: no two tills can sell the same one. A ticket also has the strict stock `sold`. A sale moves it from
+ * `left` to `sold`, and a refund moves it back, so no two tills can refund the same one either.
  *
  * An order copies its names and prices, and so outlives its products. Takings are summed from orders and never stored,
  * so they are right after any merge.
@@ -13,7 +14,7 @@ import { codeOf, formsOf } from './barcodes.js';
 /** `price` is the number from the file, such as 24.9. All arithmetic uses whole cents. */
 export const PRODUCTS = defineCollection(
   'products',
-  { name: '', price: 0, barcode: '', isStrict: false, left: stock() },
+  { name: '', price: 0, barcode: '', isStrict: false, left: stock(), sold: stock() },
   { indexes: ['name', 'barcode', 'left'], search: ['name', 'barcode'] },
 );
 
@@ -55,7 +56,7 @@ export function productsWith(store, scanned) {
   return exact ?? formsOf(code).flatMap(having);
 }
 
-export const stockOf = (store, product) => collection(store, PRODUCTS).stock(product, 'left');
+export const stockOf = (store, product, name = 'left') => collection(store, PRODUCTS).stock(product, name);
 
 /** The field counts even while the stock is missing, as after an import without a quorum. */
 export const isStrict = (product, left) => product.isStrict || (left.exists && !left.allowsShortfall);
@@ -82,15 +83,19 @@ export const dayOf = (date) =>
   [date.getFullYear(), date.getMonth() + 1, date.getDate()].map((part) => String(part).padStart(2, '0')).join('-');
 
 /** Writes an order and its changes of stock together, or nothing. A strict stock can reject it with `SoldOut` or `ShareUnreachable`. */
-export const sell = (store, lines, till, now) =>
+export const sell = (store, lines, till, now, id) =>
   store.withStock(() => {
-    for (const line of lines) if (line.product !== null) takeFrom(stockOf(store, line.product), line);
-    ordersOf(store, dayOf(now)).insert({ at: now.toISOString(), till, cents: totalOf(lines), lines });
+    // Refunds come first, so that a sale in the same order cannot cover one.
+    for (const line of [...lines].sort((a, b) => a.count - b.count)) if (line.product !== null) moveStock(store, line);
+    ordersOf(store, dayOf(now)).insert({ id, at: now.toISOString(), till, cents: totalOf(lines), lines });
   });
 
 /** A negative count puts items back. An ordinary product without a stock is sold, and not counted. */
-export function takeFrom(left, { count, isStrict: isLimited }) {
-  if (count > 0 && isLimited) left.take(count);
-  else if (left.exists && count < 0) left.add(-count);
+function moveStock(store, { product, count, isStrict: isLimited }) {
+  const [left, sold] = [stockOf(store, product), stockOf(store, product, 'sold')];
+  if (isLimited) {
+    (count > 0 ? left : sold).take(Math.abs(count));
+    (count > 0 ? sold : left).add(Math.abs(count));
+  } else if (left.exists && count < 0) left.add(-count);
   else if (left.exists) left.take(count, { hasHappened: left.allowsShortfall });
 }

@@ -22,7 +22,7 @@ function booksOf(store, product) {
   return { sold, gone: LOADED[product] - left.get() + left.shortfall };
 }
 
-await test('the stock agrees with the orders, and no ticket is sold twice', () => {
+await test('the stock agrees with the orders, and no ticket is sold or refunded twice', () => {
   testConvergence({
     setup(store) {
       for (const [id, left] of Object.entries(LOADED)) collection(store, PRODUCTS).insert({ id, price: 1, left });
@@ -43,6 +43,7 @@ await test('the stock agrees with the orders, and no ticket is sold twice', () =
     read: (store) => ({ teapot: booksOf(store, 'teapot'), ticket: booksOf(store, 'ticket') }),
     invariant({ teapot, ticket }) {
       if (ticket.sold > LOADED.ticket) return 'Tickets are oversold';
+      if (ticket.sold < 0) return 'More tickets are refunded than were sold';
       return [teapot, ticket].every(({ sold, gone }) => sold === gone) || 'The stock differs from the orders';
     },
     // Without `seed`, each run plays new stories.

@@ -33,6 +33,7 @@ export class Till {
   /** The address from which the page first loaded. */
   server = '';
   readonly #session: CDPSession;
+  #scannedS = 0;
 
   private constructor(page: Page, session: CDPSession) {
     this.page = page;
@@ -97,9 +98,13 @@ export class Till {
     return notice;
   }
 
-  /** Types like a barcode scanner, wherever the focus is. */
+  /** Types like a barcode scanner, wherever the focus is. The keys carry their times, so a busy machine adds no pause. */
   async scan(text: string): Promise<void> {
-    await this.page.keyboard.type(`${text}\n`);
+    const timestamp = (this.#scannedS = Math.max(this.#scannedS, Date.now() / 1_000) + 1);
+    for (const key of [...text, 'Enter']) {
+      const typed = key === 'Enter' ? { text: '\r', windowsVirtualKeyCode: 13 } : { text: key };
+      await this.#session.send('Input.dispatchKeyEvent', { type: 'keyDown', key, timestamp, ...typed });
+    }
   }
 
   async mode(name: 'Sales' | 'Refunds' | 'Stock'): Promise<void> {

@@ -93,13 +93,13 @@ describe.skipIf(command === undefined)('a till', { timeout: 300_000 }, () => {
     expect(await till.pay()).toBe('Tea tasting ticket is sold out.');
 
     await till.mode('Stock');
-    await till.shows('#shortfalls', 'Teapot: 1 more sold than were in stock. Count');
+    await till.shows('#shortfalls', 'Teapot: 1 more sold or written off than were in stock. Count');
     for (let i = 0; i < 2; i++) await till.stock('teapot', 'Counted on the shelf', 2);
     await till.stock('card', 'Add a delivery', 1);
     await till.sell('card', 'card');
     await till.has('teapot', '2 left');
     await till.mode('Stock');
-    await till.shows('#shortfalls', 'Card: 1 more sold than were in stock. Count');
+    await till.shows('#shortfalls', 'Card: 1 more sold or written off than were in stock. Count');
     await till.shows('#standing', 'Saved on 1 machine');
     expect(ordersIn(shop.node)).toMatchObject(Array(5).fill({ till: 'Front till' }));
     expect(shop.node.tokens()).toMatchObject([{ name: 'Front till' }]);
@@ -153,6 +153,71 @@ describe.skipIf(command === undefined)('a till', { timeout: 300_000 }, () => {
     await till.has('cup', '23 left');
     await shop.restart();
     await eventually(() => expect(ordersIn(shop.node)).toContainEqual(expect.objectContaining({ cents: -690 })));
+  });
+
+  test('refunds a ticket only as often as it was sold, also on two tills', async () => {
+    const shop = await openShop();
+    const [ann, ben] = [await shop.openTill(), await shop.openTill()];
+    const unsold = 'Tea tasting ticket: none sold and not yet refunded.';
+    // A write-off is no sale.
+    expect(await ann.stock('ticket', 'Write off', 1)).toBe('Tea tasting ticket: 1 written off.');
+    await ann.mode('Refunds');
+    expect(await ann.tap('ticket')).toBe(unsold);
+    await ann.mode('Sales');
+    await ann.sell('ticket');
+    for (const till of [ann, ben]) {
+      await till.has('ticket', '1 left');
+      await till.shows('#standing', 'Saved on 1 machine');
+      await till.mode('Refunds');
+      expect(await till.tap('ticket', 'ticket')).toBe('Tea tasting ticket: only 1 sold and not yet refunded.');
+    }
+
+    await shop.node.close();
+    await ben.shows('#standing', 'Offline · nothing to send');
+    await ben.page.locator('#sell').click();
+    await ben.shows('#notice', /^Tea tasting ticket cannot be refunded now\./);
+    await shop.restart();
+    for (const till of [ann, ben]) await till.shows('#standing', 'Saved on 1 machine');
+    const notices = await Promise.all([ann.pay(), ben.pay()]);
+    expect(notices.filter((notice) => notice === 'Refunded €12.00.')).toHaveLength(1);
+    for (const till of [ann, ben]) {
+      await till.shows('.today', 'Today · 2 orders €0.00');
+      await till.has('ticket', '2 left');
+    }
+  });
+
+  test('keeps its basket across a reload, and is not misled by leftover text or double clicks', async () => {
+    const shop = await openShop();
+    const till = await shop.openTill();
+    const { page } = till;
+    await till.has('cup', '24 left');
+    for (const leftover of ['tea', '20']) {
+      await page.getByRole('searchbox').fill(leftover);
+      await till.scan('2000000000022');
+    }
+    await till.tap('honey', 'saucer');
+    await page.reload();
+    await till.shows('#basket .name', '2 × Cup 1 × Honey 1 × Saucer');
+    await page.getByLabel('One less').nth(1).dblclick();
+    await till.shows('#basket .name', '2 × Cup 1 × Saucer');
+
+    // The page goes after the order is written, and before it has stored the empty basket.
+    await page.evaluate(`{
+      const setItem = Storage.prototype.setItem;
+      Storage.prototype.setItem = function (key, value) {
+        if (!value.includes('"lines":[]')) setItem.call(this, key, value);
+      };
+    }`);
+    await page.locator('#sell').dblclick();
+    await till.shows('#notice', 'Sold for €16.20.');
+    await page.reload();
+    await till.shows('#notice', 'Sold for €16.20.');
+    await till.shows('#basket li', '');
+    await till.shows('.today', 'Today · 1 order €16.20');
+
+    expect(await till.stock('teapot', 'Write off', 5)).toBe('Teapot: nothing was written off. The stock has 3 left.');
+    expect(await till.stock('teapot', 'Write off', 3)).toBe('Teapot: 3 written off.');
+    await till.has('teapot', '0 left');
   });
 
   test('without access takes a pasted invitation, unless that was revoked', async () => {
