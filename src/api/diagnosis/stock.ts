@@ -66,7 +66,7 @@ export function stockProblemsOf({ stock }: Pick<Status, 'stock'>, quote: (text: 
   if (short > 0)
     problems.push({
       state: 'warning',
-      text: `${have(short)} a shortfall: more was sold than was recorded.`,
+      text: `${have(short)} a shortfall: more was taken than was recorded.`,
       todo: `Record the missing delivery, or recount. ${see}`,
     });
   if (stranded > 0)

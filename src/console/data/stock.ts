@@ -113,7 +113,7 @@ export function StockView({ place, isWritable, on }: ViewProps): VNode {
 
 function Shortfall({ shortfall: { amount, takes } }: Required<Pick<StockReport, 'shortfall'>>): VNode {
   return html`<div class="notice warn"><strong>Short by ${formatCount(amount)}.</strong>${' '}
-    More was sold than was recorded. Add the missing delivery, or recount.
+    More was taken than was recorded. Add the missing delivery, or recount.
     <ul aria-label="Latest takes">${takes.map(
       (take) =>
         html`<li>${formatCount(take.amount)} by <${Name} text=${holderName(take)} /> on ${new Date(take.atMs).toLocaleString()}${take.keys.map((key) => html`, <span class="mono"><${Name} text=${key} /></span>`)}</li>`,
