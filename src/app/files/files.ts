@@ -48,7 +48,7 @@ import {
   restoreOnMember,
   upload,
 } from './upload.ts';
-import { accessOf } from '../../api/access/contract.ts';
+import { holdUnwritten } from './unwritten.ts';
 import type { FileAccess } from '../../api/access/features.ts';
 
 /** As long as a quorum waits. It covers a page that has just started to connect. */
@@ -167,7 +167,7 @@ export class Files extends Opaque {
     const draft = { file, name, type, size, hash: '', storedMs };
     const seen = this.#seen(key);
     this.#putting.set(draft.file, key);
-    const ended = accessOf(this.#store).shared.unwritten.hold(undefined, key);
+    const ended = holdUnwritten(this.#store, key);
     return this.#call(transfer, async (wait, report) => {
       await this.#checkWritable(key, draft.file);
       const progressed = (bytes: number): void => report({ bytes, size });
@@ -184,7 +184,7 @@ export class Files extends Opaque {
       return { key, ...description, upload: page === undefined || w !== undefined ? null : { bytes: 0, error: null } };
     }).finally(() => {
       this.#putting.delete(draft.file);
-      ended?.();
+      ended();
     });
   }
 
@@ -195,7 +195,7 @@ export class Files extends Opaque {
   async resolve(key: string, file: string, options: Omit<TransferOptions, 'onProgress'> = {}): Promise<void> {
     check('file', file, typeof file === 'string', 'the id of a file');
     const seen = this.#seen(key);
-    const ended = accessOf(this.#store).shared.unwritten.hold(undefined, key);
+    const ended = holdUnwritten(this.#store, key);
     await this.#call(options, async (wait) => {
       await this.#checkWritable(key, randomId());
       await this.#reload();

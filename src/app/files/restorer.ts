@@ -34,6 +34,7 @@ import { idle } from '../../platform/system/timers.ts';
 import { infoOf } from './listing.ts';
 import { gone, isGone, Members, type Wait } from './members.ts';
 import type { PageFiles } from './page-files.ts';
+import { holdUnwritten } from './unwritten.ts';
 import { described, hasVersion, idOf, restoreOnMember } from './upload.ts';
 import { erasedIn, filesIn } from '../local/moved-copies.ts';
 import { accessOf } from '../../api/access/contract.ts';
@@ -309,7 +310,7 @@ export class Restorer implements FileManager {
     const files = idsOf([version, ...losers.before], earlier?.files).slice(0, CANCELLED_IDS_MAX);
     const replaces = idsOf([replaced, ...losers.after], earlier?.replaces).slice(0, REPLACES_MAX);
     const isDirect = this.page === undefined || earlier?.isDirect === true;
-    const release = accessOf(this.store).shared.unwritten.hold(undefined, key);
+    const release = holdUnwritten(this.store, key);
     const run = async (): Promise<void> => {
       try {
         // This also lets an enclosing batch end, whose history must keep the contents first.
@@ -363,7 +364,7 @@ export class Restorer implements FileManager {
   /** A page's outbox has one file per key, so a loser returns only from the members, after its winner. */
   async #restoreLoser(key: string, loser: FileDescription, wait: Wait): Promise<void> {
     const { store, members, page, closed } = this;
-    const release = accessOf(store).shared.unwritten.hold(undefined, key);
+    const release = holdUnwritten(store, key);
     try {
       await page?.uploader.emptied(key, wait.signal, () => {});
       wait.signal.throwIfAborted();

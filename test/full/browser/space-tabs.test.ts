@@ -207,6 +207,26 @@ test('after a reload, the writes and files of closed spaces are uploaded without
   await Promise.all([arrives('team:1', 1), attached(0)]);
 });
 
+test('while a file is being stored, leaving the page needs consent, and closing its space does not lose it', async () => {
+  const { member, newTab, attached } = await setUp();
+  const tab = await newTab();
+  const team = await tab.space('team:1');
+  const page = new EventTarget();
+  for (const method of ['addEventListener', 'removeEventListener'] as const)
+    vi.stubGlobal(method, page[method].bind(page));
+  later(() => void vi.unstubAllGlobals());
+  const mayLeave = (): boolean => page.dispatchEvent(new Event('beforeunload', { cancelable: true }));
+  const stored = filesOf(team).put('film', new Uint8Array(3_000_000));
+  expect(mayLeave()).toBe(false);
+  await team.close();
+  await stored;
+  expect(mayLeave()).toBe(true);
+  await tab.device.saved();
+  await attached(0);
+  await using copy = await member.space('team:1');
+  expect((await filesOf(copy).get('film'))?.size).toBe(3_000_000);
+});
+
 test('the leader releases the spaces of a tab that has gone, and loads them again if it was only stalled', async () => {
   const { name, newTab, arrives, attached } = await setUp();
   vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });

@@ -9,6 +9,7 @@ export class Unwritten implements UnwrittenWork {
   changed = (): void => {};
   readonly #held = new Set<{ readonly write: (() => void) | undefined; readonly key: string | undefined }>();
   readonly #moved: () => void;
+  readonly #wakers: (() => void)[] = [];
 
   /** `moved` is called like `changed`. */
   constructor(moved: () => void) {
@@ -30,7 +31,18 @@ export class Unwritten implements UnwrittenWork {
     return () => void (this.#held.delete(item) && this.#announce());
   }
 
+  /** Whether an item has no `write`, so that only waiting saves it. */
+  get isRunning(): boolean {
+    return [...this.#held].some(({ write }) => write === undefined);
+  }
+
+  /** Resolves at the next change. */
+  nextChange(): Promise<void> {
+    return new Promise((resolve) => this.#wakers.push(resolve));
+  }
+
   #announce(): void {
+    for (const wake of this.#wakers.splice(0)) wake();
     queueMicrotask(this.changed);
     queueMicrotask(this.#moved);
   }
