@@ -235,7 +235,7 @@ export class Following implements TabWriter, Successor {
     opened?: OpenWrite,
   ): Write {
     if (this.#endError !== undefined) throw this.#endError;
-    const { w, timeoutMs, operationId, reliesOn, signal } = this.#context.skipped.takeInto(writeOptions);
+    const { w, timeoutMs, operationId, reliesOn, signal, scope } = this.#context.skipped.takeInto(writeOptions);
     signal?.throwIfAborted();
     // This throws if `w` is invalid, or asks for more members than there are.
     if (w !== undefined) requiredCount(w, this.memberCount, 'w');
@@ -252,7 +252,8 @@ export class Following implements TabWriter, Successor {
     const oldest = this.#pending.keys().next().value ?? number;
     // `shown` includes the forwarded writes that were answered, and those that the mirror has before their answer.
     const since = Math.max(oldest, this.#overlay.mark + 1);
-    const plain: ForwardedWrite = { number, what, w, timeoutMs, operationId, reliesOn, oldest, shown, since };
+    const request = scope?.request;
+    const plain: ForwardedWrite = { number, what, w, timeoutMs, operationId, request, reliesOn, oldest, shown, since };
     const forwarded = this.#addProvisionalDots?.(plain) ?? plain;
     const write = this.#addPending(forwarded, visibleEdits, signal, undefined, opened);
     this.#overlay.add(visibleEdits, number);

@@ -47,6 +47,8 @@ import { Cancelled } from './cancelled.ts';
 import { shortageOf } from './shares.ts';
 import { SLICE_RECORDS } from '../../../crdts/handles/host.ts';
 import { batchNumberOf, editIndexOf, isProvisional, provisionalDot } from '../../../crdts/causality/provisional.ts';
+import { digestOfDelete, digestOfEdits } from '../../api/writes/write-digest.ts';
+import type { RequestDigest } from '../../core/quorum/attempt-notes.ts';
 
 /**
  * Maximum number of tabs whose progress marks are kept. A tab that closes normally removes its mark. Each mark adds
@@ -251,7 +253,8 @@ export class ForwardedWriteApplier {
    */
   #write(forwarded: ForwardedWrite, results: ForwardedWriteResults): Written {
     const { number, what, shown, since = 0, w, timeoutMs, operationId, reliesOn } = forwarded;
-    const writeOptions: ResolvedWriteOptions = { w, timeoutMs, operationId, reliesOn };
+    const scope = operationId === undefined ? undefined : { request: this.#digestOf(forwarded) };
+    const writeOptions: ResolvedWriteOptions = { w, timeoutMs, operationId, reliesOn, scope };
     const made: Progress = {
       dots: new Clock(),
       dotsByEdit: [],
@@ -271,6 +274,14 @@ export class ForwardedWriteApplier {
     const events = what.map((_, index) => made.dotsByEdit[index]?.n ?? 0);
     const time = this.#timeOf(edits, made.dots);
     return { writes: [write], result: { number, runs: toRanges(write.dots), time, events, additions: made.additions } };
+  }
+
+  /** The store cannot hash the edits of `#editFor`, because those note each decision. */
+  #digestOf({ what, request }: ForwardedWrite): RequestDigest {
+    return (
+      request ??
+      ('removeUnder' in what ? digestOfDelete(what.removeUnder) : digestOfEdits(what.map(editOf), this.#engine))
+    );
   }
 
   /**

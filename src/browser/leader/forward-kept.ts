@@ -19,10 +19,10 @@ export function withKept(
   const since = kept[0]?.number;
   if (since === undefined) return later;
   const forwardedWrites = kept.map(
-    ({ number, what, shown, writeOptions: { w, timeoutMs, operationId, reliesOn } }): ForwardedWrite => {
+    ({ number, what, shown, writeOptions: { w, timeoutMs, operationId, reliesOn, scope } }): ForwardedWrite => {
       const edits = shown?.paths && shown.paths.length <= LISTED_REMOVALS_MAX ? shown.paths.map(removalOf) : what;
       const intents = 'removeUnder' in edits ? edits : edits.map(intentOf);
-      return { number, what: intents, w, timeoutMs, operationId, reliesOn, shown };
+      return { number, what: intents, w, timeoutMs, operationId, request: scope?.request, reliesOn, shown };
     },
   );
   return [...forwardedWrites, ...later]
@@ -37,7 +37,8 @@ export function renaming(tab: string, kept: readonly Kept[]): (forwarded: Forwar
   for (const { number, what, write, writeOptions } of kept) {
     const dots = write?.dots ?? [];
     // Otherwise an edit has changed nothing, and the dots cannot be matched with the edits.
-    const isOneEach = !('removeUnder' in what) && dots.length === what.length + (writeOptions.operationId ? 1 : 0);
+    // An operation id adds its note and its own record.
+    const isOneEach = !('removeUnder' in what) && dots.length === what.length + (writeOptions.operationId ? 2 : 0);
     for (const [index, { actor, n }] of dots.entries()) {
       batches.set(actor + n, provisionalDot(tab, number, index));
       if (isOneEach) edits.set(actor + n, provisionalDot(tab, number, index));

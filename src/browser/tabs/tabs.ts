@@ -24,6 +24,7 @@ import type { LostSpace } from '../../api/types/device.ts';
 import type { StoreStatus } from '../../api/types/status.ts';
 import type { WriteRanges, UndoLineage } from '../../platform/storage/migrations/undo-lineage.ts';
 import type { Intent } from '../forwarded-writes/intent.ts';
+import type { RequestDigest } from '../../core/quorum/attempt-notes.ts';
 
 /** Raise it when a call to the leader or its answer changes, or when followers rely on something new in their leader. */
 const TAB_PROTOCOL = 2;
@@ -50,6 +51,8 @@ export interface ForwardedWrite {
   readonly w: Level | undefined;
   readonly timeoutMs: number | undefined;
   readonly operationId: string | undefined;
+  /** Set if the digest of `what` would not identify the write (src/api/writes/write-digest.ts). */
+  readonly request?: RequestDigest | undefined;
   /** See `ResolvedWriteOptions`. Earlier releases omit this field and the next three. */
   readonly reliesOn?: readonly Path[] | undefined;
   /** The number of the tab's oldest unanswered forwarded write, which may be this one. */

@@ -29,13 +29,16 @@ export const LEAF_ATTEMPTS: Path = `${OPERATIONS}\xfd`;
 /** Larger effects are left out. Escaping can double a note, and a value has at most 1 MiB. */
 const NOTE_BYTES_MAX = 500_000;
 
-/** Hashes of an HTTP request, each below 2^48 (src/api/http/request-digest.ts). */
+/** Hashes of a write, each below 2^48 (src/api/http/request-digest.ts, src/api/writes/write-digest.ts). */
 export interface RequestDigest {
   /** What every attempt has. */
   readonly fixed: number;
   /** What a retry may omit, because its client has seen that it is done. */
   readonly optional: readonly number[];
 }
+
+/** The `fixed` of a write of the library that adds nothing, as when a retry finds that an amount is already right. */
+export const NO_ADDITIONS = 0;
 
 /** An addition to a counter, or to a line of a stock's ledger. */
 export interface Addition {
@@ -65,7 +68,7 @@ export interface NoteBody {
   readonly first: number;
   /** Orders the attempts. It is later than that of every value that the attempt replaced. */
   readonly time: Timestamp;
-  /** Undefined for a call of the library. */
+  /** Undefined for a call of the library in 0.6.0 or earlier. */
   readonly request: RequestDigest | undefined;
   /** Undefined on a leaf, and if they are too large. */
   readonly effects: Effects | undefined;
@@ -97,7 +100,7 @@ export function isRepeatOf(retry: RequestDigest | undefined, earlier: RequestDig
   if (retry === undefined || earlier === undefined) return true;
   if (retry.optional.length > earlier.optional.length) return false;
   const done = new Set(earlier.optional);
-  return retry.fixed === earlier.fixed && retry.optional.every((part) => done.has(part));
+  return [earlier.fixed, NO_ADDITIONS].includes(retry.fixed) && retry.optional.every((part) => done.has(part));
 }
 
 /** A new writer would allocate a slab of 8 KiB for each note. */

@@ -1,5 +1,6 @@
 /**
  * Operation ids make writes idempotent. The caller gives a write an id, and a retry with that id is not applied twice.
+ * Another write with that id fails.
  *
  * A write with an id also stores a record of that id, in the same batch, at a path reserved for the store's own data.
  * These records replicate like all others. A retry on any node that the first attempt has reached finds the record, and
@@ -56,7 +57,6 @@ const encoder = new TextEncoder();
 /** Who has asked for a write, and with what. */
 export interface Requester {
   readonly user?: string | undefined;
-  /** Undefined for a call of the library, whose edits depend on the data and so identify nothing. */
   readonly request?: RequestDigest | undefined;
 }
 
@@ -174,16 +174,14 @@ export class Operations {
     const batch = edits.map((edit) => recorder?.watch(edit) ?? edit);
     // The number of the first event is known once the first edit is applied.
     let first = 0;
-    if (isMember || request !== undefined) {
-      const kind = isMember ? MEMBER_ATTEMPTS : LEAF_ATTEMPTS;
-      const pathOfNote = notePath(kind, path.slice(OPERATIONS.length), expiresMs, this.#identity.node);
-      const note = (): Uint8Array => {
-        // ⚑ retry-later: an attempt that has overwritten a part of another one must win, whatever the wall clocks say.
-        const time = Math.max(Math.floor(nowMs) * 1000, (recorder?.seenTime ?? 0) + 1);
-        return encodeNote({ first, time, request, effects: recorder?.effects });
-      };
-      batch.push(setLazily(pathOfNote, note, expiresMs));
-    }
+    const kind = isMember ? MEMBER_ATTEMPTS : LEAF_ATTEMPTS;
+    const pathOfNote = notePath(kind, path.slice(OPERATIONS.length), expiresMs, this.#identity.node);
+    const note = (): Uint8Array => {
+      // ⚑ retry-later: an attempt that has overwritten a part of another one must win, whatever the wall clocks say.
+      const time = Math.max(Math.floor(nowMs) * 1000, (recorder?.seenTime ?? 0) + 1);
+      return encodeNote({ first, time, request, effects: recorder?.effects });
+    };
+    batch.push(setLazily(pathOfNote, note, expiresMs));
     batch.push(setLazily(path, () => first, expiresMs));
     const opening = batch[0] as Edit;
     const decide: Edit['decide'] = (seen, dot) => {
@@ -212,7 +210,7 @@ export class Operations {
 
 export function keyReused(): HearsayError {
   const text =
-    'A different request with this idempotency key was applied, so this one wrote nothing. Use a new key only if this is not a retry.';
+    'A different write with this idempotency key or operationId was applied, so this one wrote nothing. Use a new key only if this is not a retry.';
   return new HearsayError('IdempotencyKeyReused', text);
 }
 

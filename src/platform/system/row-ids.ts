@@ -27,5 +27,9 @@ export function newId(): string {
   return latest.ms.toString(32).padStart(9, '0') + latest.count.toString(32).padStart(COUNT_CHARS, '0') + random;
 }
 
+/** Returns when an id was generated. Returns undefined for an id of another form, or with a time outside 2004 to 2109. */
+export const timeOfId = (id: string): number | undefined =>
+  /^[1-3][0-9a-v]{21}$/.test(id) ? Number.parseInt(id.slice(0, 9), DIGITS.length) : undefined;
+
 /** Returns a random whole number below 2^50, from the same source as the ids. */
 export const randomNumber = (): number => Number.parseInt(newId().slice(-RANDOM_CHARS), DIGITS.length);

@@ -13,7 +13,7 @@ export interface Scope {
   readonly traceparent?: string | undefined;
   /** Internal: the token of an HTTP client, or null if it has none. The write rules then apply. */
   readonly token?: Grant | null | undefined;
-  /** Internal: identifies an HTTP request that has an idempotency key. */
+  /** Internal: identifies a write with an operation id. Default: the digest of its edits. */
   readonly request?: RequestDigest | undefined;
 }
 

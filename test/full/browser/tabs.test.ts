@@ -461,6 +461,7 @@ test('a write that is repeated with one operation id is shown once', async () =>
     const clicks = [1, 2, 3].map(() => once.counter(`${i}`).add(1));
     expect(tab.counter(`${i}`).get()).toBe(1);
     await Promise.all(clicks);
+    await expect(async () => once.counter(`${i}`).add(2)).rejects.toMatchObject({ code: 'IdempotencyKeyReused' });
     expect(tab.counter(`${i}`).get()).toBe(1);
   }
 });

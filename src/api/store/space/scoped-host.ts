@@ -14,6 +14,7 @@ import type { SpaceContext } from './context.ts';
 import type { WritingHost } from './store-host.ts';
 import { withShares } from './taking.ts';
 import { deleteRowAt } from './row-keys.ts';
+import { digestOfDelete } from '../../writes/write-digest.ts';
 
 export interface HandleState {
   readonly isClosed: boolean;
@@ -103,7 +104,10 @@ export class ScopedHost implements WritingHost {
   }
 
   removeUnder(prefix: Path, writeOptions?: ResolvedWriteOptions): Write {
-    return this.#readable.removeUnder(prefix, this.#merged(writeOptions));
+    const options = this.#merged(writeOptions);
+    if (options?.operationId === undefined) return this.#readable.removeUnder(prefix, options);
+    const request = options.scope?.request ?? digestOfDelete(prefix);
+    return this.#readable.removeUnder(prefix, { ...options, scope: { ...options.scope, request } });
   }
 
   batch(compose: () => unknown, writeOptions?: ResolvedWriteOptions): Write {

@@ -34,7 +34,7 @@ import type { SpaceContext } from './context.ts';
 import { positions } from '../../writes/positions.ts';
 import { reliedOn } from './relied-on.ts';
 import { LocalStocks } from './local-stocks.ts';
-import { type SpaceStocks, withShares } from './taking.ts';
+import { asRepeatedTake, type SpaceStocks, withShares } from './taking.ts';
 import type { ResolvedWriteOptions } from '../../types/hosts.ts';
 import type { HostOwner } from '../../../../crdts/handles/host-owner.ts';
 import { isShortage } from '../../../../crdts/stocks/stock-records.ts';
@@ -42,6 +42,7 @@ import type { SharedSpace, SpaceAccess } from '../../access/contract.ts';
 import { SharedContext } from './shared-space.ts';
 import { showRow } from '../../../../crdts/deletes/cover.ts';
 import { deleteRowAt } from './row-keys.ts';
+import { digestOfEdits } from '../../writes/write-digest.ts';
 
 const NO_WRITE_OPTIONS: ResolvedWriteOptions = {};
 
@@ -290,9 +291,9 @@ export class StoreHost implements WritingHost {
     const write = new Write(this.#node.quorum.replicate);
     this.#batch = write;
     try {
-      const edits = this.#draft(compose, writeOptions);
+      const [edits, options] = this.#draft(compose, writeOptions);
       this.#batch = null;
-      return this.#applyTraced(edits, writeOptions, write);
+      return this.#applyTraced(edits, options, write);
     } catch (error) {
       this.context.skipped.clear();
       const never = new Commit();
@@ -304,15 +305,15 @@ export class StoreHost implements WritingHost {
     }
   }
 
-  #draft(compose: () => unknown, { operationId }: ResolvedWriteOptions): readonly Edit[] {
+  #draft(compose: () => unknown, writeOptions: ResolvedWriteOptions): [readonly Edit[], ResolvedWriteOptions] {
     try {
-      return this.#drafting.compose(compose);
+      return [this.#drafting.compose(compose), writeOptions];
     } catch (error) {
       // The retry of an operation that was already applied must not fail for lack of stock, because its first attempt
       // may have taken the last items itself. It goes on without edits, and gets the first attempt's result.
-      if (!isShortage(error) || !this.#isRepeated(operationId)) throw error;
+      if (!isShortage(error) || !this.#isRepeated(writeOptions.operationId)) throw error;
       this.context.skipped.clear();
-      return [];
+      return [[], asRepeatedTake(writeOptions, error)];
     }
   }
 
@@ -351,7 +352,7 @@ export class StoreHost implements WritingHost {
         ? this.#node.write(edits, write, follower, user)
         : this.#writeOnce(
             operationId,
-            { user, request: scope?.request },
+            { user, request: scope?.request ?? digestOfEdits(edits, this.#engine) },
             edits,
             { timeoutMs, signal },
             write,

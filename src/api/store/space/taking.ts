@@ -19,6 +19,8 @@ import { type Receipt, Write } from '../../../runtime/node/write.ts';
 import { isComposing } from './drafting.ts';
 import { nextTurn } from '../../../runtime/node/turns.ts';
 import { isShortage } from '../../../../crdts/stocks/stock-records.ts';
+import type { Scope } from '../../../runtime/node/scope.ts';
+import { digestOfTake } from '../../writes/write-digest.ts';
 
 export interface FetchOptions extends Omit<RequestOptions, 'timeoutMs'>, WaitOptions {
   readonly operationId?: string | undefined;
@@ -39,7 +41,7 @@ export interface SpaceStocks extends StockManager {
 }
 
 /** The parts of `ResolvedWriteOptions` and `WritingHost` (store-host.ts) that a take needs. */
-type TakeOptions = Pick<FetchOptions, 'timeoutMs' | 'signal' | 'operationId'>;
+type TakeOptions = Pick<FetchOptions, 'timeoutMs' | 'signal' | 'operationId'> & { readonly scope?: Scope | undefined };
 
 interface WritingHost extends LedgerSource {
   readonly stocks?: SpaceStocks | undefined;
@@ -78,6 +80,12 @@ function withAdditions(added: Additions, write: () => Write): Write {
 const stockOf = ({ facts }: HearsayError): Path =>
   typed(prefixOf(facts['key'] as string, facts['fields'] as string[]), 'map');
 
+/** Returns the options for a write without edits that stands for one with a known operation id and this shortage. */
+export function asRepeatedTake(writeOptions: TakeOptions | undefined, shortage: HearsayError): TakeOptions {
+  const request = writeOptions?.scope?.request ?? digestOfTake(stockOf(shortage), shortage.facts['wanted'] as number);
+  return { ...writeOptions, scope: { ...writeOptions?.scope, request } };
+}
+
 /** Makes the write, after fetching the shares that it lacks. Inside a batch it cannot wait, and only calls `write`. */
 export function withShares(host: WritingHost, writeOptions: TakeOptions | undefined, write: () => Write): Write {
   if (isComposing) return write();
@@ -111,7 +119,7 @@ export function unlessRepeated(host: WritingHost, writeOptions: TakeOptions, att
       // The writes of this turn go to the leader first.
       await nextTurn();
       if (!(await stocks.fetch(id, [], options).finally(() => stocks.done(id)))) throw error;
-      return made(host.write([], writeOptions));
+      return made(host.write([], asRepeatedTake(writeOptions, error)));
     });
   }
 }
@@ -148,7 +156,8 @@ async function retry(
       if (wasFetched) await nextTurn();
       const options = { sinceMs, timeoutMs: Math.max(1, leftMs), signal, operationId, isReserving: false };
       const all = Array.from(needs, ([each, needed]) => ({ map: each, amount: needed }));
-      outcome = (await stocks.fetch(id, all, options)) ? host.write([], writeOptions) : attempted(attempt);
+      const isKnown = await stocks.fetch(id, all, options);
+      outcome = isKnown ? host.write([], asRepeatedTake(writeOptions, shortage)) : attempted(attempt);
     } catch (error) {
       stocks.done(id);
       throw error;

@@ -30,9 +30,11 @@ export interface WriteOptions {
   readonly signal?: AbortSignal | undefined;
   /**
    * An idempotency key of 1–128 bytes, for a single write or a batch. A retry with the same id within 10 minutes writes
-   * nothing and resolves with the first attempt's receipt, whatever its edits are. If only the id has arrived here, the
-   * retry waits up to `timeoutMs` for the data, then rejects with `OperationPending`. A member that the first attempt has
-   * not reached writes again, and the members revert one of the attempts when they meet. A leaf's ids are its own.
+   * nothing and resolves with the first attempt's receipt. Another write with that id fails with
+   * `IdempotencyKeyReused`, and so does a retry that would change more than the first attempt did. If only the id has
+   * arrived here, the retry waits up to `timeoutMs` for the data, then rejects with `OperationPending`. A member that the
+   * first attempt has not reached writes again, and the members revert one of the attempts when they meet. A leaf's
+   * ids are its own.
    */
   readonly operationId?: string | undefined;
   /** The request id and trace context to use in logs and spans. */
