@@ -6,6 +6,8 @@ import { batchOf, type Notice, type StoredRefusal } from '../../core/cluster/not
 import type { Definition } from '../collections/schema/definition.ts';
 import { ORPHAN_FILE_REASON } from '../collections/relations/relations.ts';
 import type { Schema } from '../collections/schema/schema.ts';
+import { attentionOf } from '../live/attention.ts';
+import type { Source } from '../live/source.ts';
 import { hubOf } from '../live/hub.ts';
 import { type Live, LiveValue } from '../live/live.ts';
 import { share } from '../live/sharing.ts';
@@ -23,7 +25,6 @@ import {
 } from './describe.ts';
 import { type ErasedRows, withErased } from './erased-rows.ts';
 import { asKeyDelete, isMark, isRootWrite } from './marks.ts';
-import type { Refusals } from '../../api/access/local.ts';
 import type { SharedSpace } from '../../api/access/contract.ts';
 
 /** One batch that a member refused, or several that continue each other. */
@@ -84,13 +85,12 @@ export function refusedActions(
   const { source, values } = hubOf(store);
   const declared = declaredIn(collections);
   const { definitions, areas } = declared;
-  const refusals = source.shared.refusals;
   for (const each of definitions) if (!numbers.has(each)) numbers.set(each, numberCount++);
   return values.get(
     `refused actions ${definitions.map((each) => numbers.get(each)).join()} ${JSON.stringify(areas)}`,
     () =>
       listOf(
-        refusals,
+        source,
         (stored) => groupsOf(stored).all.map((records) => actionOf(records, declared, source.shared)),
         // An item's id is that of its last batch. More edits of a document may have joined the item since the app read
         // it. The user has not seen those, so only the batches up to `id` are dismissed.
@@ -105,7 +105,7 @@ export function refusedWrites(store: AppStore<Write>): RefusedWrites {
   const { source, values } = hubOf(store);
   return values.get('refused', () =>
     listOf(
-      source.shared.refusals,
+      source,
       (stored) => stored.map(refusedWriteOf),
       (_, id) => [id],
     ),
@@ -113,10 +113,11 @@ export function refusedWrites(store: AppStore<Write>): RefusedWrites {
 }
 
 function listOf<Item extends { readonly id: string }>(
-  refusals: Refusals,
+  source: Source,
   itemsOf: (stored: readonly StoredRefusal[]) => Item[],
   idsOf: (stored: readonly StoredRefusal[], id: string) => string[],
 ): Dismissable<Item> {
+  const { refusals } = source.shared;
   let stored: readonly StoredRefusal[] | undefined;
   let list: readonly Item[] = Object.freeze([]);
   const get = (): readonly Item[] => {
@@ -132,7 +133,7 @@ function listOf<Item extends { readonly id: string }>(
     check('id', id, typeof id === 'string' && /^[0-9a-f-]{1,100}$/.test(id), 'the id of a refused write');
     await refusals.dismiss(idsOf(refusals.list, id));
   };
-  return { get, subscribe, dismiss };
+  return { get, subscribe: attentionOf(source).counting('refused', subscribe), dismiss };
 }
 
 interface Groups {

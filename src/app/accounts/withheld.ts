@@ -2,6 +2,7 @@
 import type { Value } from '../../../crdts/encoding/value.ts';
 import type { Definition } from '../collections/schema/definition.ts';
 import type { Schema } from '../collections/schema/schema.ts';
+import { attentionOf } from '../live/attention.ts';
 import { type Live, LiveValue } from '../live/live.ts';
 import { share } from '../live/sharing.ts';
 import { type Source, sourceOf } from '../live/source.ts';
@@ -80,5 +81,5 @@ function listOf(source: Source): WithheldWrites {
     await withheld.dismiss(id);
     for (const wake of wakes) wake();
   };
-  return { get, subscribe, dismiss };
+  return { get, subscribe: attentionOf(source).counting('withheld', subscribe), dismiss };
 }

@@ -20,6 +20,7 @@ import type { Column } from '../collections/schema/definition.ts';
 import { isSame, keyOf } from '../collections/schema/equality.ts';
 import { asInput, type Collection, type Fields, type Issue } from '../collections/index.ts';
 import { inputFor } from '../collections/writing/inputs.ts';
+import { observe } from '../live/attention.ts';
 import { type Live, LiveValue } from '../live/live.ts';
 import { sourceOf } from '../live/source.ts';
 import type { AppStore } from '../../api/store/app-store.ts';
@@ -209,8 +210,8 @@ export class Draft {
   #watch(): () => void {
     const path = this.#rows.targetOf(this.#id).map + suffixOf(this.column.storedName, this.column.type);
     const stops = [
-      refusedWrites(this.#store).subscribe(() => this.#wake?.()),
-      withheldWrites(this.#store).subscribe(() => this.#wake?.()),
+      observe(refusedWrites(this.#store), () => this.#wake?.()),
+      observe(withheldWrites(this.#store), () => this.#wake?.()),
       sourceOf(this.#store).onWrite((before) => {
         if (this.#isWriting || this.#hasUnstoredText) return;
         if ([...before.keys()].some((each) => each.startsWith(path))) this.reset();

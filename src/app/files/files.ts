@@ -9,6 +9,7 @@ import { Opaque } from '../../../crdts/handles/opaque.ts';
 import { HearsayError, overLimit } from '../../../crdts/errors/error.ts';
 import { abortWith } from '../../platform/system/abort.ts';
 import { soon } from '../../platform/system/timers.ts';
+import { attentionOf } from '../live/attention.ts';
 import { withOrigin } from '../live/file-origin.ts';
 import { type Live, reportErrors } from '../live/live.ts';
 import { sourceOf } from '../live/source.ts';
@@ -345,6 +346,8 @@ export class Files extends Opaque {
     this.#closed.throwIfAborted();
     const uploader = this.#page?.uploader;
     await uploader?.reload();
+    for (const { description } of uploader?.withheld ?? [])
+      attentionOf(sourceOf(this.#store)).listedFiles.add(description.file);
     return listOf('', [], new Map(uploader?.withheld.map((upload) => [upload.key, upload])));
   }
 
