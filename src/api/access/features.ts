@@ -1,6 +1,6 @@
 /** What src/app needs from the files and the trash of a space, and what a member needs from the indexes of its rules. */
 import type { Path } from '../../../crdts/encoding/path.ts';
-import type { FileAnswer, FileRequest } from '../../core/protocol/files.ts';
+import type { FileAnswer, FileDescription, FileRequest } from '../../core/protocol/files.ts';
 import type { RuleIndexes } from '../../core/replica/rules/validation/reader.ts';
 import type { KnownCollection } from '../../core/schema/description.ts';
 import type { DialOnce } from '../../platform/transport/contract.ts';
@@ -18,7 +18,16 @@ export interface OutboxReader {
   /** The name of the BroadcastChannel on which tabs announce its changes. */
   readonly channel: string;
   /** Creates no database. */
-  read(): Promise<readonly { readonly key: string; readonly state: string; readonly isReturning?: true }[]>;
+  read(): Promise<readonly OutboxEntry[]>;
+}
+
+/** A part of `Upload` (src/app/files/outbox.ts). */
+export interface OutboxEntry {
+  readonly key: string;
+  readonly description: FileDescription;
+  readonly state: string;
+  readonly isReturning?: true;
+  readonly error: { readonly code: string; readonly message: string } | null;
 }
 
 /** What `hearsay/files` needs from a space. */

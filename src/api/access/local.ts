@@ -42,6 +42,8 @@ export interface LocalItems {
   readonly undone: LocalItem & Timed & { readonly field: string; readonly parent: string };
   /** An orphan that was listed (src/app/collections/orphans/orphans.ts). `digest` changes with its values. */
   readonly orphan: Required<LocalItem> & { readonly reason: string; readonly digest: string };
+  /** A text that has lost to a concurrent edit (lost-texts.ts). `name` is the id of its write. It is empty once dismissed. */
+  readonly lost: Required<LocalItem> & { readonly field: string; readonly text: string };
   /** A file that an undo has written back (written-back.ts). `name` is the file's id. */
   readonly file: Required<LocalItem> & Timed & { readonly description: FileDescription };
 }

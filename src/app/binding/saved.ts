@@ -3,8 +3,8 @@ import type { Store } from '../../api/store/store.ts';
 import type { LiveStatus } from '../live/status.ts';
 
 /** A member has no `device`, nor has a store that was opened with `space`. A page has none until it has begun to count. */
-export function isSaved({ device, leaf, local, unsaved = local, failure }: LiveStatus): boolean {
-  if (failure !== null) return false;
+export function isSaved({ device, leaf, local, unsaved = local, failure, needsAttention }: LiveStatus): boolean {
+  if (failure !== null || needsAttention) return false;
   if (unsaved !== undefined) return unsaved.unsent + unsaved.withheld + unsaved.refused === 0;
   return device?.isSaved ?? leaf === undefined;
 }

@@ -4,6 +4,7 @@ import type { Hub } from '../live/hub.ts';
 import { isCascading, parentIdOf } from '../../core/schema/row-state.ts';
 import { WeakCache } from '../live/weak-cache.ts';
 import type { Definition } from './schema/definition.ts';
+import { noteInUse } from './in-use.ts';
 import { Indexes } from './indexes/finder.ts';
 import { ManualOrder } from './writing/order.ts';
 import { KeptTitles } from './orphans/kept-titles.ts';
@@ -69,6 +70,7 @@ export function partsOf(hub: Hub, definition: Definition): Parts {
   if (definition.files.length > 0) parts.held.push(new Orphans(table, new OrphanFiles(table)));
   if (definition.documents.length > 0) parts.held.push(new Orphans(table, new OrphanDocuments(table)));
   hub.source.shared.trash?.use({ description: outlineOf(definition) });
+  noteInUse(hub, definition);
   declareCollection(hub.source, definition.name, () => deleterOf(partsOf(hub, definition)));
   hub.source.shared.declareRows(definition.name, (host, id) => {
     parts.titles.keep(id);

@@ -16,6 +16,7 @@ import { Emitter } from '../../api/store/emitter.ts';
 import { AutomergeLibrary, insertionsIn, loadAll } from './automerge-library.ts';
 import { Keeper } from './keeper.ts';
 import type { DocumentRefusal, DocumentStore } from './library.ts';
+import { recoveries } from './recovery.ts';
 import { refusedChanges, withRefusedChanges } from './refused-edits.ts';
 import { passagesOf } from './typed-text.ts';
 
@@ -62,6 +63,18 @@ export function refusedDocument<T = Record<string, unknown>>(
  */
 export const refusedPassages = (store: DocumentStore, key: string): string[] =>
   passagesOf(insertionsIn(refusedChanges(store, key, KIND) ?? []));
+
+recoveries.add({
+  passages: refusedPassages,
+  resubmit(store, key) {
+    const refused = refusedDocument(store, key);
+    if (refused === null) return false;
+    const opened = document(store, key);
+    opened.update((doc) => Automerge.merge(doc, refused));
+    opened.close();
+    return true;
+  },
+});
 
 export class AutomergeDocument<T> extends Opaque {
   readonly key: string;

@@ -17,6 +17,7 @@ import { Connection, type ConnectionStatus, type ConnectionStore } from './conne
 import { Keeper } from './keeper.ts';
 import type { DocumentRefusal, DocumentStore } from './library.ts';
 import type { PresenceStore } from './presence.ts';
+import { recoveries } from './recovery.ts';
 import { refusedChanges, withRefusedChanges } from './refused-edits.ts';
 import { passagesOf } from './typed-text.ts';
 import { Cursors } from './yjs-awareness.ts';
@@ -70,6 +71,15 @@ export function refusedDocument(store: DocumentStore, key: string): Y.Doc | null
  */
 export const refusedPassages = (store: DocumentStore, key: string): string[] =>
   passagesOf(insertionsIn(refusedChanges(store, key, 'yjs') ?? []));
+
+recoveries.add({
+  passages: refusedPassages,
+  resubmit(store, key) {
+    const doc = refusedDocument(store, key);
+    if (doc !== null) new HearsayProvider(store, key, doc).destroy();
+    return doc !== null;
+  },
+});
 
 /** The last moments at which a page can write. */
 const LEAVING = ['pagehide', 'visibilitychange'] as const;

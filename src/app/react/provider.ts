@@ -19,6 +19,7 @@ import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { Space } from '../../api/store/space/space-api.ts';
 import type { Store } from '../../api/store/store.ts';
 import { type Closable, Opener, type Outcome } from '../binding/opener.ts';
+import { type NoticeOptions, showProvided } from '../notice/notice.ts';
 
 export interface StoreProviderProps {
   /**
@@ -35,6 +36,8 @@ export interface StoreProviderProps {
    * `useQuery` with `serverRows`. Default: false.
    */
   readonly rendersEarly?: boolean | undefined;
+  /** false switches off the notice of unsaved work. Default: true. */
+  readonly notice?: boolean | NoticeOptions | undefined;
   readonly children?: ReactNode;
 }
 
@@ -62,12 +65,16 @@ const StoreContext = createContext<Store | typeof OPENING | null>(null);
 const SpaceContext = createContext<Space | typeof OPENING | null>(null);
 
 /** A failure to open is thrown during render, so it reaches the nearest error boundary above the provider. */
-export function StoreProvider({ store, fallback = null, rendersEarly, children }: StoreProviderProps): ReactNode {
+export function StoreProvider(props: StoreProviderProps): ReactNode {
+  const { store, fallback = null, rendersEarly, notice, children } = props;
   // An inline function is new in every render, so all functions in a row share one opener.
   const external = typeof store === 'function' ? undefined : store;
   const opener = useMemo(() => new Opener<Store>('store'), [external]);
   const awaited = useOutcome(opener, isOpen(store) ? undefined : store);
   const outcome = isOpen(store) ? { opened: store } : awaited;
+  const provided = outcome !== undefined && 'opened' in outcome ? outcome.opened : undefined;
+  // Inline options are a new object in every render.
+  useEffect(() => showProvided(provided, notice), [provided, JSON.stringify(notice)]);
   if (outcome === undefined && !rendersEarly) return fallback;
   const inDefaultSpace = createElement(SpaceContext.Provider, { value: null }, children);
   return createElement(StoreContext.Provider, { value: contextOf(outcome) }, inDefaultSpace);

@@ -5,6 +5,7 @@ import type { Space } from '../../api/store/space/space-api.ts';
 import type { Store } from '../../api/store/store.ts';
 import { openedIn, type Opening, spaceOpening, storeOpening, type StoreSource } from '../binding/opening.ts';
 import { type Providers, Scope } from '../binding/scope.ts';
+import { type NoticeOptions, showProvided } from '../notice/notice.ts';
 import { type MaybeGetter, type Reactive, reactive, read, valueOf } from './reactive.ts';
 
 const SCOPE = Symbol('hearsay');
@@ -15,13 +16,22 @@ const provide = (providers: Providers): void => void setContext(SCOPE, new Scope
 
 /**
  * Provides a store to this component and those below it. `current` is undefined until it is open. After a failure to open, reading
- * `current` throws, which a `<svelte:boundary>` can show.
+ * `current` throws, which a `<svelte:boundary>` can show. `notice: false` switches off the notice of unsaved work.
  */
-export function provideStore(source: StoreSource): Reactive<Store | undefined> {
+export function provideStore(
+  source: StoreSource,
+  { notice }: { readonly notice?: boolean | NoticeOptions | undefined } = {},
+): Reactive<Store | undefined> {
   const opening = storeOpening(source);
   const store = (): Store | undefined => openedIn(read(opening));
   // It stays open while nothing reads it.
-  onMount(() => opening.subscribe(() => {}));
+  onMount(() => {
+    let hide: (() => void) | undefined;
+    const stop = opening.subscribe((outcome) => {
+      if (outcome !== undefined && 'opened' in outcome) hide ??= showProvided(outcome.opened, notice);
+    });
+    return () => (hide?.(), stop());
+  });
   provide({ store });
   return reactive(store);
 }

@@ -14,12 +14,14 @@ import {
   provide,
   type SetupContext,
   type VNodeChild,
+  watch,
 } from 'vue';
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { Space } from '../../api/store/space/space-api.ts';
 import type { Store } from '../../api/store/store.ts';
 import { openedIn, spaceOpening, storeOpening, type StoreSource } from '../binding/opening.ts';
 import { type Providers, Scope } from '../binding/scope.ts';
+import { type NoticeOptions, showProvided } from '../notice/notice.ts';
 import { useComputed } from './use-live.ts';
 
 export interface StoreProviderProps {
@@ -30,6 +32,8 @@ export interface StoreProviderProps {
    * and `useQuery` with `serverRows`. Default: false.
    */
   readonly rendersEarly?: boolean;
+  /** false switches off the notice of unsaved work. Default: true. */
+  readonly notice?: boolean | NoticeOptions;
 }
 
 export interface SpaceProviderProps {
@@ -51,11 +55,22 @@ export const StoreProvider: DefineSetupFnComponent<StoreProviderProps> = /* @__P
     const open = (): Providers => {
       const opening = storeOpening(props.store);
       const outcome = useComputed((read) => read(opening));
+      const provided = (): Store | undefined =>
+        outcome.value && 'opened' in outcome.value ? outcome.value.opened : undefined;
+      // Inline options are a new object in every render.
+      watch(
+        [provided, () => JSON.stringify(props.notice)],
+        ([store], _, onEnd) => onEnd(showProvided(store, props.notice)),
+        { immediate: true },
+      );
       return { store: () => openedIn(outcome.value) };
     };
     return () => h(Opened, { key: key.value, open, rendersEarly: props.rendersEarly === true }, slots);
   },
-  { name: 'StoreProvider', props: { store: { required: true }, rendersEarly: Boolean } },
+  {
+    name: 'StoreProvider',
+    props: { store: { required: true }, rendersEarly: Boolean, notice: { type: [Boolean, Object], default: true } },
+  },
 );
 
 /** Opens a space of the nearest `StoreProvider`'s store for the composables below it, and closes it on unmount. It has a `fallback` too. */

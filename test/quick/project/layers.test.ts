@@ -75,6 +75,7 @@ const LAYERS = [
   'src/app/files/',
   'src/app/live/index.ts',
   'src/app/binding/',
+  'src/app/notice/',
   'src/app/react/',
   'src/app/svelte/',
   'src/app/vue/',

@@ -58,6 +58,13 @@ const KINDS: { readonly [K in keyof LocalItems]: Kind<LocalItems[K]> } = {
     },
     decode: ({ key, fields, value, atMs }) => ({ key, field: fields[0]!, parent: decodeValue(value) as string, atMs }),
   },
+  lost: {
+    prefix: 'lost-',
+    encode: ({ field, text }) => ({ fields: [field], value: encodeValue(text) }),
+    decode: ({ id, key, fields, value }) => {
+      return { key, name: id.slice(`${UNLISTED}lost-`.length), field: fields[0]!, text: decodeValue(value) as string };
+    },
+  },
   orphan: {
     prefix: '',
     encode: ({ reason, digest }) => ({ reason, slot: digest }),

@@ -1,0 +1,53 @@
+/** The store, and those of its spaces that have refused or withheld work. It opens them, so that closed and lost ones show too. */
+import type { Space } from '../../api/store/space/space-api.ts';
+import type { Store } from '../../api/store/store.ts';
+import { OpenSpaces } from '../binding/open-spaces.ts';
+import { liveStatus } from '../live/status.ts';
+
+export type Place = Store | Space;
+
+/** Further spaces are opened as the work of these is dismissed. */
+const SPACES_MAX = 10;
+
+export class Places {
+  readonly #store: Store;
+  readonly #spaces: OpenSpaces;
+  readonly #stop: () => void;
+  #release = (): void => {};
+  /** Only the result of the latest listing applies. */
+  #listCount = 0;
+
+  constructor(store: Store) {
+    this.#store = store;
+    this.#spaces = new OpenSpaces(store);
+    let known = '';
+    this.#stop = liveStatus(store).subscribe(({ device }) => {
+      const counts = device?.spaces ? [device.refused, device.withheld, device.spaces].join() : '';
+      if (counts === known) return;
+      known = counts;
+      // It fails if the store is closing.
+      this.#list().catch(() => {});
+    });
+  }
+
+  get all(): Place[] {
+    const outcomes = [...this.#spaces.outcomes.get().values()];
+    return [this.#store, ...outcomes.flatMap((outcome) => ('space' in outcome ? outcome.space : []))];
+  }
+
+  async #list(): Promise<void> {
+    const number = ++this.#listCount;
+    const spaces = await this.#store.device.list();
+    if (number !== this.#listCount) return;
+    const names = spaces.flatMap(({ name, refused, withheld }) => (refused + withheld > 0 ? name : []));
+    this.#release();
+    this.#release = this.#spaces.hold(names.slice(0, SPACES_MAX));
+    this.#spaces.open(names.slice(0, SPACES_MAX));
+  }
+
+  end(): void {
+    this.#listCount++;
+    this.#stop();
+    this.#release();
+  }
+}
