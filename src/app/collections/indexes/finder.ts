@@ -173,6 +173,7 @@ export class Indexes {
   #completeSet({ indexes }: ReplicaReader): StoredSet | undefined {
     const layout = this.#layout!;
     if ((indexes.open.get(layout.prefix)?.size ?? 0) > OPEN_ROWS_MAX) this.#upkeep.update();
+    if (this.#upkeep.managerOf(layout)?.isUnchecked === true) return undefined;
     const stored = StoredSet.find(indexes, layout.prefix, layout.signature);
     return stored?.head.buildFrom === null && hasSameDefaults(stored, layout) ? stored : undefined;
   }

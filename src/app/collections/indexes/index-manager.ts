@@ -6,7 +6,8 @@
  * When a batch closes, the replica passes the rows that it has changed (src/core/replica/data/index-sets.ts). Everything else
  * happens in bounded steps, one per commit (upkeep.ts): building, indexing rows that were marked while no manager ran,
  * and indexing the words that a large batch has deferred (word-index-manager.ts).
- * A step stores its progress with its entries, so a build continues after a crash.
+ * A step stores its progress with its entries, so a build continues after a crash. A build over a complete set writes only
+ * the entries that differ.
  */
 import { endOfPrefix, keyPrefixOf } from '../../../../crdts/encoding/path.ts';
 import { newHeadKey, today } from './catalog.ts';
@@ -80,6 +81,12 @@ export class IndexManager {
     return this.#stored;
   }
 
+  /** True until a build has begun to compare the stored entries with what this run's validators return. */
+  get isUnchecked(): boolean {
+    const { checker } = this.#layout;
+    return checker !== undefined && this.stored?.head.checkedBy !== checker;
+  }
+
   /** False once the set has been given up. */
   get isAlive(): boolean {
     return this.stored !== undefined || this.#rebuildCount <= REBUILDS_MAX;
@@ -88,7 +95,7 @@ export class IndexManager {
   /** The set, if it is complete and no more than one step's rows wait to be indexed. */
   get ready(): StoredSet | undefined {
     const { stored } = this;
-    const isComplete = stored?.head.buildFrom === null && this.#stale.length <= STEP_ROWS;
+    const isComplete = stored?.head.buildFrom === null && !this.isUnchecked && this.#stale.length <= STEP_ROWS;
     return isComplete && hasSameDefaults(stored, this.#layout) ? stored : undefined;
   }
 
@@ -105,6 +112,7 @@ export class IndexManager {
     if (stored === undefined) return this.isAlive && this.#begin();
     const { head } = stored;
     if (!hasSameDefaults(stored, this.#layout)) this.discard();
+    else if (this.isUnchecked) this.#build(stored, this.#layout.prefix);
     else if (head.buildFrom !== null) this.#build(stored, head.buildFrom);
     else if (this.#stale.length > 0) this.#index(stored, this.#stale.splice(-STEP_ROWS), stepBudget());
     else if (head.usedDay !== today()) this.#noteUse(stored);
@@ -154,6 +162,7 @@ export class IndexManager {
     }
     this.#index(stored, names, stepBudget());
     stored.head.buildFrom = next;
+    stored.head.checkedBy = this.#layout.checker;
     stored.saveHead();
   }
 

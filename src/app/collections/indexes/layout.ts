@@ -38,11 +38,12 @@ import type { Value } from '../../../../crdts/encoding/value.ts';
 import type { Column, Definition } from '../schema/definition.ts';
 import { outputsOf } from '../reading/rows.ts';
 import { POSITION, type Sorts, withTies } from '../queries/sorting.ts';
-import { isValid, type Reading, readingOf } from '../schema/validation.ts';
+import { isValid, type Reading } from '../schema/validation.ts';
 import { kindOf, partOf } from './keys.ts';
-import { signatureOf, withWords } from './signature.ts';
+import { checkerOf, signatureOf, withWords } from './signature.ts';
 import type { IndexEntry } from '../../../core/schema/index-keys.ts';
 import type { ReplicaReader } from '../../../api/access/replica.ts';
+import { readingIn } from '../schema/row-defaults.ts';
 
 /** The parts of one key. It leaves room below the limit of a store for the prefixes of a set and of a space. */
 export const PARTS_BYTES_MAX = 1_500;
@@ -90,6 +91,8 @@ export class Layout {
   /** It leaves out the version of words, so that clients and members of different releases share the other indexes. */
   readonly baseSignature: string;
   readonly hasWords: boolean;
+  /** Set if the signature cannot vouch for stored entries. See `Head.checkedBy`. */
+  readonly checker: string | undefined;
   readonly #definition: Definition;
   readonly #fields: readonly { readonly column: Column; readonly suffix: Path; readonly isIndexed: boolean }[];
 
@@ -109,25 +112,27 @@ export class Layout {
       suffix: suffixOf(column.storedName, column.type),
       isIndexed: indexed.has(column.name),
     }));
+    this.checker = checkerOf(definition, columns);
     this.hasWords = definition.search.length > 0;
     this.baseSignature = signatureOf(definition, columns);
     this.signature = this.hasWords ? withWords(this.baseSignature) : this.baseSignature;
   }
 
-  /** Returns the default of a field now, as `AcceptDefault` gets it. */
+  /** Returns the default of a field now, as `AcceptDefault` gets it. One id stands for all rows (row-defaults.ts). */
   defaultOf(name: string): string {
     const column = this.#definition.columns.get(name);
-    return encoded(column && readingOf(column, undefined)?.output);
+    return encoded(column && readingIn('', column, undefined)?.output);
   }
 
   /** Returns `NO_CONTENTS` if queries show no such row, or null if the row is irregular. */
   contentsOf(replica: ReplicaReader, name: string, accept: AcceptDefault): Contents | null {
     try {
       const map = `${this.prefix}${name}\0${TYPE_BYTES.map}`;
-      const values = name === '' ? undefined : readStored(map, () => this.#valuesOf(replica, map, accept));
+      const id = idOfName(name);
+      const values = name === '' ? undefined : readStored(map, () => this.#valuesOf(replica, id, map, accept));
       if (values === undefined) return NO_CONTENTS;
       if (values === IRREGULAR) return null;
-      values.set('id', idOfName(name));
+      values.set('id', id);
       const entries = this.indexes.map((index) => entriesIn(index, (field) => values.get(field)));
       if (this.hasWords && !isSearchableId(partOf(values.get('id'), 'asc')!)) return null;
       if (!entries.every((each) => each !== undefined)) return null;
@@ -156,6 +161,7 @@ export class Layout {
    */
   #valuesOf(
     replica: ReplicaReader,
+    id: string,
     map: Path,
     accept: AcceptDefault,
   ): Map<string, unknown> | undefined | typeof IRREGULAR {
@@ -189,14 +195,15 @@ export class Layout {
         continue;
       }
       const input = registerValue(read(suffix), 0);
-      const own = input === undefined ? undefined : readingOf(column, input);
-      const reading = own ?? readingOf(column, undefined);
+      const isEmpty = input === undefined || (input === null && column.isClearable);
+      const own = isEmpty ? undefined : readingIn(id, column, input);
+      const reading = own ?? readingIn(id, column, undefined);
       // No query shows an invalid row, but a cascade has to find it.
       if (reading === undefined) return isExpiring || this.#definition.references.length > 0 ? IRREGULAR : undefined;
       if (
         isIndexed &&
         (own === undefined || this.#isFallback(column, own)) &&
-        !accept(column.name, encoded(reading.output))
+        !accept(column.name, this.defaultOf(column.name))
       )
         return IRREGULAR;
       values.set(column.name, reading.output);

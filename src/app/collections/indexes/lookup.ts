@@ -16,10 +16,10 @@ import { Cursor } from '../../live/hub.ts';
 import type { Column } from '../schema/column.ts';
 import type { Table } from '../reading/table.ts';
 import { keyIn } from '../relations/unique-groups.ts';
-import { readingOf } from '../schema/validation.ts';
 import { partOf, PartReader } from './keys.ts';
 import { type Index, PARTS_BYTES_MAX } from './layout.ts';
 import type { StoredSet } from './stored-set.ts';
+import { readingIn } from '../schema/row-defaults.ts';
 
 /** Calls `read` if the index is complete. `staleIds` gives undefined if the index cannot be used after all. */
 export type WithEntries = <Result>(
@@ -131,7 +131,7 @@ export class Lookup {
     const values: Record<string, unknown> = {};
     for (const { column, suffix } of this.#fields) {
       const input = unlessDamaged(() => registerValue(this.#table.hub.source.entries(map + suffix), Date.now()));
-      values[column.name] = (readingOf(column, input) ?? readingOf(column, undefined))?.output;
+      values[column.name] = (readingIn(id, column, input) ?? readingIn(id, column, undefined))?.output;
     }
     return values;
   }

@@ -6,7 +6,9 @@
  * the stored name, the type and the validator. Defaults are compared separately (stored-set.ts).
  *
  * Standard Schema does not describe a validator, so the signature takes what it can see: the validator's properties,
- * and the source text of its functions. It cannot see what a function refers to. That is what `indexVersion` is for.
+ * and the source text of its functions. It cannot see what a function refers to, such as a constant. So each run of a
+ * program compares the entries of such a validator with the rows before it uses them (`checkerOf`). Follower tabs and
+ * HTTP clients use the entries of another run, so the signature also has the validator's outputs for some samples.
  *
  * A signature is stored with its index set, and HTTP clients send theirs to members. If a release computes another text
  * for the same definition, its indexes are built again, and its clients cannot use the indexes of members of other
@@ -15,7 +17,7 @@
 import { hashOf } from '../../../../crdts/encoding/text-hashes.ts';
 import { inForm } from '../schema/conversion.ts';
 import type { Column, Definition } from '../schema/definition.ts';
-import { isValid } from '../schema/validation.ts';
+import { isValid, readingOf } from '../schema/validation.ts';
 
 /** Raise it when the layout or the meaning of stored entries changes. */
 const LAYOUT_VERSION = 1;
@@ -35,6 +37,51 @@ const LIBRARIES = ['zod', 'valibot', 'arktype', 'effect'];
 /** The libraries' own functions, the texts of errors, and zod's getter for a default, which may return the current time. */
 const IGNORED = ['~run', 'reference', 'when', 'error', 'message', 'defaultValue'];
 
+/** What `describe` gives for a function or an arktype morph. */
+const CODE = /=>|\bfunction\b|\) ?\{|\$ark\./;
+
+/** Functions that refer to nothing, as in zod's `trim()`. */
+const SELF_CONTAINED = /\(?(\w+)\)? ?=> ?\1\.(trim|toLowerCase|toUpperCase)\(\)/g;
+
+const SAMPLES = [0, 1, 2.5, 100, -7, '', 'a', ' Ab c ', '12', '2020-02-03', '2020-02-03T04:05:06.000Z', true, false];
+
+const RUN = Math.random().toString(36).slice(2);
+const checkers = new WeakMap<object, string>();
+let checkerCount = 0;
+
+/**
+ * Returns a name for these fields in this run, if a validator has code that may have changed unseen. With `indexVersion`,
+ * the app announces such changes itself.
+ */
+export function checkerOf({ fields, indexVersion }: Definition, columns: readonly Column[]): string | undefined {
+  if (indexVersion !== undefined || !columns.some(hasCode)) return undefined;
+  if (!checkers.has(fields)) checkers.set(fields, `${RUN} ${++checkerCount}`);
+  return checkers.get(fields);
+}
+
+function hasCode({ schema, conversion }: Column): boolean {
+  const { vendor } = schema['~standard'];
+  if (vendor === 'hearsay') return false;
+  return (
+    conversion !== undefined ||
+    !LIBRARIES.includes(vendor) ||
+    CODE.test(describe(schema, new Set()).replace(SELF_CONTAINED, ''))
+  );
+}
+
+/** An index has no entries for objects other than dates, so those are not told apart. */
+const samplesOf = (column: Column): string[] =>
+  SAMPLES.map((sample) => {
+    const reading = readingOf(column, sample);
+    if (reading === undefined) return 'invalid';
+    const { output } = reading;
+    return output instanceof Date
+      ? `date ${+output}`
+      : Object(output) === output
+        ? 'object'
+        : `${typeof output} ${String(output)}`;
+  });
+
 export function signatureOf(definition: Definition, columns: readonly Column[]): string {
   const { indexes, isOrdered, indexVersion, search, references } = definition;
   const fields = columns.map((column) => [column.name, column.storedName, column.type, describeValidator(column)]);
@@ -43,6 +90,7 @@ export function signatureOf(definition: Definition, columns: readonly Column[]):
   const parts: unknown[] = [LAYOUT_VERSION, indexes, isOrdered, String(indexVersion), fields];
   if (later.flat().length > 0) parts.push(...later);
   if (definition.trash !== undefined) parts.push('trash');
+  parts.push(...columns.filter(hasCode).map(samplesOf));
   const text = JSON.stringify(parts);
   return [hashOf(text, 1), hashOf(text, 2)].join();
 }

@@ -28,6 +28,8 @@ export interface Head {
   readonly signature: string;
   /** The path at which the build continues, or null if it is complete. */
   buildFrom: Path | null;
+  /** The `checkerOf` (signature.ts) the definition that has begun the latest build, if it has one. */
+  checkedBy?: string | undefined;
   /** The day on which an index manager last had the set, counted from 1970. */
   usedDay: number;
   /** The defaults that some entries were made from, by field. The set is valid only while they are the same. */

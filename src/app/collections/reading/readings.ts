@@ -2,7 +2,7 @@
  * Remembers what the registers of a table have shown. That has two uses:
  *
  * - A field keeps its output while its stored value is the same. Otherwise a row that is older than a field with the
- *   default `Date.now()` would show another time after each edit.
+ *   default `Date.now() + WEEK` would show another time after each edit.
  * - A form may be saved after somebody else has changed a field. Its value is then an earlier output, and must not be
  *   transformed again.
  *
@@ -14,6 +14,7 @@
 import type { Column } from '../schema/column.ts';
 import { isSame, keyOf } from '../schema/equality.ts';
 import { type Issue, type Reading, validate } from '../schema/validation.ts';
+import { outputIn } from '../schema/row-defaults.ts';
 
 /** Per field of a row. The value of a form that has missed more changes of one field counts as an input. */
 const READINGS_MAX = 16;
@@ -31,7 +32,7 @@ export class Readings {
   /** By row id, the latest first. */
   readonly #rows = new Map<string, Remembered[]>();
 
-  /** Like `validate`. */
+  /** Like `outputIn`. */
   output(id: string, column: Column, input: unknown, issues: Issue[]): unknown {
     // The built-in validators have constant defaults and no transforms.
     if (column.schema['~standard'].vendor === 'hearsay') return validate(column, input, issues);
@@ -39,7 +40,7 @@ export class Readings {
     const known = all.find((each) => each.column === column && isSame(each.input, input) && isIntact(each));
     if (known !== undefined) return known.output;
     const { length } = issues;
-    const output = validate(column, input, issues);
+    const output = outputIn(id, column, input, issues);
     if (issues.length > length || isSame(input, output)) return output;
     let count = 1;
     const kept = all.filter((each) => each.column !== column || ++count <= READINGS_MAX);

@@ -19,6 +19,7 @@ import { keyOf } from '../schema/equality.ts';
 import { fieldsIn, type FieldValues } from './field-values.ts';
 import type { Readings } from './readings.ts';
 import { describe, isValid, type Issue, validate } from '../schema/validation.ts';
+import { outputIn } from '../schema/row-defaults.ts';
 
 export type AnyRow = { readonly id: string; readonly [name: string]: unknown };
 
@@ -181,7 +182,7 @@ export class RowReader {
   }
 
   #output(id: string, column: Column, input: unknown, issues: Issue[]): unknown {
-    return this.#readings ? this.#readings.output(id, column, input, issues) : validate(column, input, issues);
+    return this.#readings ? this.#readings.output(id, column, input, issues) : outputIn(id, column, input, issues);
   }
 }
 

@@ -29,8 +29,8 @@ import { RowBuckets } from './row-buckets.ts';
 import { rowOfRecords } from '../reading/row-records.ts';
 import { type AnyRow, RowReader } from '../reading/rows.ts';
 import { BINARY } from '../queries/sorting.ts';
-import { readingOf } from '../schema/validation.ts';
 import { checkNumber, hasNumber } from '../../../../crdts/handles/interface-number.ts';
+import { readingIn } from '../schema/row-defaults.ts';
 
 /** Testing this many decoded rows takes about as long as reading one record. */
 const ROWS_PER_READ = 20;
@@ -279,7 +279,7 @@ class ValidatedRows {
     const { recordHost: records } = this.#reader;
     const path = map + suffixOf(column.storedName, 'register');
     const input = readStored(path, () => registerValue(records.entries(path), records.nowMs()));
-    return (readingOf(column, input) ?? readingOf(column, undefined))?.output;
+    return (readingIn(id, column, input) ?? readingIn(id, column, undefined))?.output;
   }
 }
 

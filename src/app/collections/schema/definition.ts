@@ -49,7 +49,10 @@ export interface DefinitionOptions<F extends Fields = Record<never, never>> {
    * sorts by, as in `[['done', 'rank'], ['owner', ['due', 'desc']]]`.
    */
   readonly indexes?: readonly OrderBy<F>[] | undefined;
-  /** Change it to rebuild the indexes, when a validator depends on something outside its own code that has changed. */
+  /**
+   * If a validator has a function of yours, each start compares the indexes with all rows. With this option it does not,
+   * and you must change it whenever a constant or a helper of such a function changes.
+   */
   readonly indexVersion?: string | number | undefined;
   /** Groups of fields in which no two rows have the same values, as in `[['task', 'label']]`. Each gets an index. */
   readonly unique?: readonly (readonly (keyof F & string)[])[] | undefined;
