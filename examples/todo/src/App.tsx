@@ -1,9 +1,11 @@
 import { useCollection, useField, useIsUnsent, useQueryIds, useRow, useStatus, useStore } from 'hearsay/react';
-import { memo, useState } from 'react';
+import { type FormEvent, memo, useCallback, useState } from 'react';
 import { type Filter, FILTER_NAMES, FILTERS } from './filters.ts';
-import { NotSaved } from './NotSaved.tsx';
+import { attachGestures } from './gestures.ts';
+import { HOW_TO_MOVE } from './messages.ts';
 import { todos } from './schema.ts';
 import { Status } from './Status.tsx';
+import { Undo } from './Undo.tsx';
 
 export function App() {
   const [filter, setFilter] = useState<Filter>('All');
@@ -13,7 +15,6 @@ export function App() {
         <h1>To-do</h1>
         <Status />
       </header>
-      <NotSaved />
       <NewTodo />
       <nav aria-label="Filter">
         {FILTER_NAMES.map((name) => (
@@ -21,21 +22,24 @@ export function App() {
             {name}
           </button>
         ))}
-        <ClearDone />
+        <Undo />
       </nav>
       <List filter={filter} />
+      <ClearDone />
     </main>
   );
 }
 
 function NewTodo() {
   const { insert } = useCollection(todos);
-  function add(form: FormData) {
-    const title = (form.get('title') as string).trim();
+  function add(event: FormEvent<HTMLFormElement>) {
+    event.preventDefault();
+    const title = (new FormData(event.currentTarget).get('title') as string).trim();
     if (title !== '') void insert({ title });
+    event.currentTarget.reset();
   }
   return (
-    <form action={add}>
+    <form onSubmit={add}>
       <input name="title" aria-label="New to-do" placeholder="What needs doing?" autoComplete="off" />
       <button className="primary">Add</button>
     </form>
@@ -46,9 +50,11 @@ function NewTodo() {
 function List({ filter }: { filter: Filter }) {
   const ids = useQueryIds(todos, { where: FILTERS[filter] });
   const isLoading = useStatus((status) => status.isLoading);
+  const { move } = useCollection(todos);
+  const gestures = useCallback((list: HTMLUListElement) => attachGestures(list, move), [move]);
   if (ids.length === 0) return <p className="empty">{isLoading ? 'Loading…' : 'Nothing here.'}</p>;
   return (
-    <ul>
+    <ul ref={gestures}>
       {ids.map((id) => (
         <Todo key={id} id={id} />
       ))}
@@ -63,7 +69,8 @@ const Todo = memo(function Todo({ id }: { id: string }) {
   const isUnsent = useIsUnsent(todos, id);
   if (todo === undefined) return null;
   return (
-    <li className={todo.done ? 'done' : undefined}>
+    <li className={todo.done ? 'done' : undefined} data-id={id}>
+      <button className="handle" aria-label={`Move ${todo.title}`} title={HOW_TO_MOVE} />
       <label>
         <input
           type="checkbox"
@@ -72,9 +79,11 @@ const Todo = memo(function Todo({ id }: { id: string }) {
           onChange={(event) => void list.update(id, { done: event.target.checked })}
         />
       </label>
-      <input aria-label="Title" {...title.props} />
+      <div className="title" data-text={title.props.value}>
+        <textarea aria-label="Title" rows={1} {...title.props} />
+      </div>
       {isUnsent && <span className="unsent" role="img" aria-label="Not uploaded yet" title="Not uploaded yet" />}
-      <button aria-label={`Delete ${todo.title}`} onClick={() => void list.delete(id)}>
+      <button className="delete" aria-label={`Delete ${todo.title}`} onClick={() => void list.delete(id)}>
         ×
       </button>
       {title.issue && <p role="alert">{title.issue}</p>}

@@ -27,6 +27,8 @@ export function testTodoApp(framework: string, phoneAt: PhoneAt): void {
     await two.getByRole('button', { name: 'Open' }).click();
     await lists(two, [long]);
     await fitsScreen(one);
+    const title = one.getByLabel('Title', { exact: true }).last();
+    expect(await title.evaluate((text) => text.scrollHeight - text.clientHeight)).toBeLessThanOrEqual(1);
     expect((await run(['ls', '--url', nodePort])).out).toContain('Oat milk');
     await two.getByRole('button', { name: 'Clear 1 done' }).click();
     await lists(one, [long]);
@@ -52,7 +54,7 @@ export function testTodoApp(framework: string, phoneAt: PhoneAt): void {
     expect(await denied.getByRole('alert').textContent()).toMatch(/^Something went wrong.*Storage is denied/s);
   });
 
-  test('to-do: an offline edit of a deleted item is shown, and returns with its restore', async () => {
+  test('to-do: offline edits that meet a delete or an edit return, and items are deleted, moved and undone', async () => {
     const app = await create('todo', framework);
     await exec(app, VITE, 'build');
     const node = await startNode(['--serve', 'dist', '--host', '127.0.0.1'], { cwd: app });
@@ -69,13 +71,39 @@ export function testTodoApp(framework: string, phoneAt: PhoneAt): void {
     await one.getByLabel('Delete Milk').click();
     await hasStatus(one, /^Synced$/);
     line.mend();
-    const notice = two.getByRole('alert').filter({ hasText: /“Oat milk”.*deleted/ });
-    await notice.waitFor();
+    const notice = two.getByRole('region', { name: 'Not saved (1)' });
+    await notice.getByRole('alert').getByText('“Oat milk” was deleted').waitFor();
+    await hasStatus(two, /^Needs attention$/);
     await lists(two, []);
     await fitsScreen(two);
     await notice.getByRole('button', { name: 'Restore' }).click();
     for (const page of [one, two]) await lists(page, ['Oat milk']);
     await notice.waitFor({ state: 'detached' });
+
+    line.cut();
+    await hasStatus(two, /^Offline/);
+    await two.getByLabel('Title', { exact: true }).fill('Soy milk');
+    await two.getByRole('img', { name: 'Not uploaded yet' }).waitFor();
+    await one.getByLabel('Title', { exact: true }).fill('Milk');
+    await hasStatus(one, /^Synced$/);
+    line.mend();
+    await notice.getByText('Soy milk').waitFor();
+    await hasStatus(two, /^Needs attention$/);
+    await notice.getByRole('button', { name: 'Dismiss' }).click();
+    await hasStatus(two, /^Synced$/);
+
+    for (const title of ['Tea', 'Rice']) await add(one, title);
+    await lists(one, ['Milk', 'Tea', 'Rice']);
+    await one.getByLabel('Delete Milk').dblclick({ delay: 100 });
+    await one.getByLabel('Move Tea').press('ArrowDown');
+    await lists(two, ['Rice', 'Tea']);
+    await one.getByLabel('Move Tea').and(one.locator(':focus')).waitFor();
+    await one.keyboard.press('Control+z');
+    await lists(one, ['Tea', 'Rice']);
+    await one.getByRole('button', { name: 'Undo' }).click();
+    await lists(two, ['Milk', 'Tea', 'Rice']);
+    await two.getByLabel('Move Rice').dragTo(two.getByLabel('Move Milk'), { targetPosition: { x: 9, y: 4 } });
+    await lists(one, ['Rice', 'Milk', 'Tea']);
   });
 
   test('to-do: the build is served by a node, loads and writes without it, and takes an update', async () => {

@@ -1,10 +1,11 @@
 <script lang="ts">
 import { useCollection, useQueryIds, useStatus, useStore } from 'hearsay/svelte';
 import { type Filter, FILTER_NAMES, FILTERS } from './filters.ts';
-import NotSaved from './NotSaved.svelte';
+import { attachGestures } from './gestures.ts';
 import { todos } from './schema.ts';
 import Status from './Status.svelte';
 import Todo from './Todo.svelte';
+import Undo from './Undo.svelte';
 
 const store = useStore();
 const list = useCollection(todos);
@@ -32,7 +33,6 @@ function clearDone() {
     <h1>To-do</h1>
     <Status />
   </header>
-  <NotSaved />
   <form onsubmit={add}>
     <input bind:value={newTitle} aria-label="New to-do" placeholder="What needs doing?" autocomplete="off" />
     <button class="primary">Add</button>
@@ -41,17 +41,18 @@ function clearDone() {
     {#each FILTER_NAMES as name (name)}
       <button aria-pressed={name === filter} onclick={() => (filter = name)}>{name}</button>
     {/each}
-    {#if doneIds.current.length > 0}
-      <button class="clear" onclick={clearDone}>Clear {doneIds.current.length} done</button>
-    {/if}
+    <Undo />
   </nav>
   {#if ids.current.length > 0}
-    <ul>
+    <ul {@attach (rows) => attachGestures(rows, list.move)}>
       {#each ids.current as id (id)}
         <Todo {id} />
       {/each}
     </ul>
   {:else}
     <p class="empty">{status.current.isLoading ? 'Loading…' : 'Nothing here.'}</p>
+  {/if}
+  {#if doneIds.current.length > 0}
+    <button class="clear" onclick={clearDone}>Clear {doneIds.current.length} done</button>
   {/if}
 </main>

@@ -1,11 +1,12 @@
 <script setup lang="ts">
 import { useCollection, useQueryIds, useStatus, useStore } from 'hearsay/vue';
-import { computed, ref } from 'vue';
+import { computed, ref, useTemplateRef, watch } from 'vue';
 import { type Filter, FILTER_NAMES, FILTERS } from './filters.ts';
-import NotSaved from './NotSaved.vue';
+import { attachGestures } from './gestures.ts';
 import { todos } from './schema.ts';
 import Status from './Status.vue';
 import Todo from './Todo.vue';
+import Undo from './Undo.vue';
 
 const store = useStore();
 const list = useCollection(todos);
@@ -16,6 +17,7 @@ const filter = ref<Filter>('All');
 const ids = useQueryIds(todos, () => ({ where: FILTERS[filter.value] }));
 const doneIds = useQueryIds(todos, { where: { done: true } });
 const newTitle = ref('');
+watch(useTemplateRef('rows'), (rows, _, onEnd) => rows && onEnd(attachGestures(rows, list.move)));
 
 function add() {
   const title = newTitle.value.trim();
@@ -34,7 +36,6 @@ function clearDone() {
       <h1>To-do</h1>
       <Status />
     </header>
-    <NotSaved />
     <form @submit.prevent="add">
       <input v-model="newTitle" aria-label="New to-do" placeholder="What needs doing?" autocomplete="off" />
       <button class="primary">Add</button>
@@ -43,11 +44,12 @@ function clearDone() {
       <button v-for="name in FILTER_NAMES" :key="name" :aria-pressed="name === filter" @click="filter = name">
         {{ name }}
       </button>
-      <button v-if="doneIds.length > 0" class="clear" @click="clearDone">Clear {{ doneIds.length }} done</button>
+      <Undo />
     </nav>
-    <ul v-if="ids.length > 0">
+    <ul v-if="ids.length > 0" ref="rows">
       <Todo v-for="id in ids" :id="id" :key="id" />
     </ul>
     <p v-else class="empty">{{ isLoading ? 'Loading…' : 'Nothing here.' }}</p>
+    <button v-if="doneIds.length > 0" class="clear" @click="clearDone">Clear {{ doneIds.length }} done</button>
   </main>
 </template>
