@@ -20,6 +20,7 @@ import { editsOfNewStock } from '../../../crdts/stocks/stock-records.ts';
 import { hubOf } from '../live/hub.ts';
 import { type Live, LiveValue } from '../live/live.ts';
 import { share } from '../live/sharing.ts';
+import { withView } from '../live/view.ts';
 import type { Receipt, Write } from '../../runtime/node/write.ts';
 import type { AppStore } from '../../api/store/app-store.ts';
 import { editsOfUpdate, rowExists } from '../../core/schema/row-changes.ts';
@@ -46,7 +47,8 @@ import { liveLoadedRows, type LoadedRows } from './queries/loaded-rows.ts';
 import { afterIn, type ManualOrder, type Placement, unordered } from './writing/order.ts';
 import type { Page } from './queries/page-cursor.ts';
 import { keepTitles, type Parts, partsOf } from './parts.ts';
-import { LiveQuery, type Query, Sorted } from './queries/query.ts';
+import { KeptRows } from './queries/edited-rows.ts';
+import { LiveQuery, type Query, Sorted, type SortedRows } from './queries/query.ts';
 import { deleteRow } from './writing/row-delete.ts';
 import { keyOfQuery } from './queries/query-key.ts';
 import {
@@ -176,8 +178,10 @@ export class Collection<F extends Fields> extends Opaque {
     checkIsOptions(options);
     return this.#readable.values.get(`query ${keyOfQuery(options)}`, () => {
       const { include, ...rest } = options;
-      const sorted = this.#sorted(planOf(this.definition, rest as QueryOptions<Fields>));
-      return new LiveQuery(sorted, this.includes(include)?.over(sorted.rows, sorted.cursor.follow));
+      return this.#viewed(
+        planOf(this.definition, rest as QueryOptions<Fields>),
+        (sorted) => new LiveQuery(sorted, this.includes(include)?.over(sorted.rows, sorted.cursor.follow)),
+      );
     }) as unknown as Query<RowWith<F, I>>;
   };
 
@@ -185,9 +189,10 @@ export class Collection<F extends Fields> extends Opaque {
   readonly page = <I extends Include = Nothing>(options: PageOptions<F> & Including<I>): Live<Page<RowWith<F, I>>> => {
     return this.#readable.values.get(`page ${keyOfQuery(options)}`, () => {
       const { include, ...rest } = options ?? {};
-      const sorted = this.#sorted(planOfPage(this.definition, rest as PageOptions<Fields>));
-      const page = new LiveValue(sorted.page, sorted.cursor.follow);
-      return this.includes(include)?.within(page) ?? page;
+      return this.#viewed(planOfPage(this.definition, rest as PageOptions<Fields>), (sorted) => {
+        const page = new LiveValue(sorted.page, sorted.cursor.follow);
+        return this.includes(include)?.within(page) ?? page;
+      });
     }) as Live<Page<RowWith<F, I>>>;
   };
 
@@ -218,7 +223,7 @@ export class Collection<F extends Fields> extends Opaque {
     countMax: number,
   ): Live<LoadedRows<RowWith<F, I>>> {
     const plan = planOf(this.definition, options as QueryOptions<Fields>);
-    const rows = liveLoadedRows(this.#sorted({ ...plan, limit: plan.limit + 1 }), plan, countMax);
+    const rows = liveLoadedRows(this.#kept(this.#sorted({ ...plan, limit: plan.limit + 1 })), plan, countMax);
     return (this.includes(include)?.within(rows) ?? rows) as Live<LoadedRows<RowWith<F, I>>>;
   }
 
@@ -228,9 +233,20 @@ export class Collection<F extends Fields> extends Opaque {
   }
 
   /** Internal: use `queryAcross`. */
-  sorted(options: QueryOptions<F>): Sorted {
+  sorted(options: QueryOptions<F>, isView: boolean): SortedRows {
     checkIsOptions(options);
-    return this.#sorted(planOf(this.definition, options as QueryOptions<Fields>));
+    const sorted = this.#sorted(planOf(this.definition, options as QueryOptions<Fields>));
+    return isView ? this.#kept(sorted) : sorted;
+  }
+
+  /** Returns the live value that `create` makes of the plan's rows. Its view keeps the rows that are being edited. */
+  #viewed<Kind extends Live<unknown>>(plan: QueryPlan, create: (sorted: SortedRows) => Kind): Kind {
+    const sorted = this.#sorted(plan);
+    return withView(create(sorted), () => create(this.#kept(sorted)));
+  }
+
+  #kept(sorted: Sorted): SortedRows {
+    return new KeptRows(sorted, this.#parts.edited);
   }
 
   #sorted(plan: QueryPlan): Sorted {

@@ -16,6 +16,7 @@ import { Orphans } from './orphans/orphans.ts';
 import { parentsOf } from './relations/parents.ts';
 import { writtenIn } from './relations/unique-groups.ts';
 import { outlineOf } from './schema-description/outline.ts';
+import { EditedRows } from './queries/edited-rows.ts';
 import { Table } from './reading/table.ts';
 import { UnsentMoves } from './orphans/unsent-moves.ts';
 import { declareCollection, type RowDeleter } from '../live/row-keys.ts';
@@ -29,6 +30,7 @@ export interface Parts {
   readonly order: ManualOrder;
   readonly moves: UnsentMoves;
   readonly titles: KeptTitles;
+  readonly edited: EditedRows;
   /** The live values, so that asking twice gives the same one. */
   readonly values: WeakCache<object>;
   /** What has to live as long as the collection. */
@@ -55,6 +57,7 @@ export function partsOf(hub: Hub, definition: Definition): Parts {
     order,
     moves,
     titles: new KeptTitles(table),
+    edited: new EditedRows(table),
     values: new WeakCache(),
     held: [],
     of: (each) => partsOf(hub, each),

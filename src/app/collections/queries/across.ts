@@ -7,13 +7,14 @@ import { type Follow, type Live, LiveValue } from '../../live/live.ts';
 import { isSameArray, reuseArray } from '../../live/sharing.ts';
 import { sourceOf } from '../../live/source.ts';
 import { liveSpaceState, type MissingSpace, type SpaceState } from '../../live/space-state.ts';
+import { withView } from '../../live/view.ts';
 import { WeakCache } from '../../live/weak-cache.ts';
 import { localCollection } from '../collection.ts';
 import { type Definition, isDefinition } from '../schema/definition.ts';
 import type { Fields } from '../schema/fields.ts';
 import { type Include, type Including, type Nothing, plansOfInclude, type RowWith } from './include.ts';
 import type { Includes } from './includes.ts';
-import type { Sorted } from './query.ts';
+import type { SortedRows } from './query.ts';
 import { keyOfQuery } from './query-key.ts';
 import { planOf, type QueryOptions, type QueryPlan, checkIsOptions } from './query-plan.ts';
 import type { ValidRow } from './row-list.ts';
@@ -63,9 +64,15 @@ export function queryAcross<F extends Fields, I extends Include = Nothing>(
     const plan = planOf(definition, rest);
     plansOfInclude(definition, include);
     // A query over another list reuses the parts of the spaces that stay.
-    const partOf = (space: Space): Part =>
-      values.get(`part ${keyOfQuery(space)} ${key}`, () => new Part(space, definition, given));
-    return merging(listed.map(partOf), plan);
+    const liveOf = (isView: boolean): Live<RowsAcross<AnyRow>> => {
+      const partOf = (space: Space): Part =>
+        values.get(
+          `part ${keyOfQuery([space, isView])} ${key}`,
+          () => new Part(space, () => queriesOf(space, definition, given, isView)),
+        );
+      return merging(listed.map(partOf), plan);
+    };
+    return withView(liveOf(false), () => liveOf(true));
   }) as Live<RowsAcross<RowWith<F, I>>>;
 }
 
@@ -109,10 +116,10 @@ class Part {
   #rows: readonly AnyRow[] = NONE;
   #changeCount = -1;
 
-  constructor(space: Space, definition: Definition, options: Options) {
+  constructor(space: Space, create: () => Queries) {
     this.#space = space;
     this.#state = liveSpaceState(space);
-    this.#create = () => queriesOf(space, definition, options);
+    this.#create = create;
     if (!items.has(space)) items.set(space, new WeakMap());
   }
 
@@ -186,17 +193,17 @@ function merge(lists: readonly (readonly Found[])[], plan: QueryPlan): readonly 
 }
 
 interface Queries {
-  readonly sorted: Sorted;
+  readonly sorted: SortedRows;
   readonly includes: Includes | undefined;
   /** Undefined if the query has all matching rows. */
   readonly count: Live<number> | undefined;
 }
 
-function queriesOf(space: Space, definition: Definition, { include, ...options }: Options): Queries {
+function queriesOf(space: Space, definition: Definition, { include, ...options }: Options, isView: boolean): Queries {
   const rows = localCollection(space, definition);
   const { orderBy: _, isRanked: _isRanked, limit, after, ...filter } = options;
   return {
-    sorted: rows.sorted(options),
+    sorted: rows.sorted(options, isView),
     includes: rows.includes(include),
     count: limit === undefined && after === undefined ? undefined : rows.count(filter),
   };

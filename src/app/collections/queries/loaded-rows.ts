@@ -5,9 +5,9 @@
  * That place is the last row's sort values, not its id: a row that moves far away leaves the list.
  */
 import { type Live, LiveValue } from '../../live/live.ts';
-import type { Sorted } from './query.ts';
+import type { SortedRows } from './query.ts';
 import type { QueryPlan } from './query-plan.ts';
-import type { ValidRow } from './row-list.ts';
+import { shownIn, type ValidRow } from './row-list.ts';
 import type { AnyRow } from '../reading/rows.ts';
 
 export interface LoadedRows<R> {
@@ -16,7 +16,7 @@ export interface LoadedRows<R> {
 }
 
 /** Shows `plan.limit` rows if there are that many, and grows up to `countMax`. */
-export function liveLoadedRows(sorted: Sorted, plan: QueryPlan, countMax: number): Live<LoadedRows<AnyRow>> {
+export function liveLoadedRows(sorted: SortedRows, plan: QueryPlan, countMax: number): Live<LoadedRows<AnyRow>> {
   let count = plan.limit;
   let end: ValidRow | undefined;
   let shown: { readonly value: LoadedRows<AnyRow>; readonly changeCount: number } | undefined;
@@ -28,7 +28,7 @@ export function liveLoadedRows(sorted: Sorted, plan: QueryPlan, countMax: number
     let items = sorted.first(count + 1);
     while (count < countMax && isInside(items[count])) if (++count === items.length) items = sorted.first(2 * count);
     end = items[Math.min(count, items.length) - 1];
-    const rows = Object.freeze(items.slice(0, count).map(({ row }) => row));
+    const rows = Object.freeze(items.slice(0, count).map(shownIn));
     shown = { value: { rows, hasMore: items.length > count }, changeCount: sorted.changeCount() };
     return shown.value;
   }, sorted.cursor.follow);

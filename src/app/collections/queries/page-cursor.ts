@@ -7,7 +7,7 @@
  */
 import { fromBase64url, toBase64url } from '@exodus/bytes/base64.js';
 import { isSameArray } from '../../live/sharing.ts';
-import { type ValidRow, rowOfValues, valueIn } from './row-list.ts';
+import { type ValidRow, rowOfValues, shownIn, valueIn } from './row-list.ts';
 import type { AnyRow } from '../reading/rows.ts';
 import type { Search } from '../search/typed-text.ts';
 import { invalidOption, rankOf, RANKS, RELEVANCE, type Sorts } from './sorting.ts';
@@ -32,7 +32,7 @@ export function pageOf(
 ): Page<AnyRow> {
   const items = found.slice(0, order.limit - 1);
   const next = found.length > items.length ? cursorOf(items.at(-1)!, order) : undefined;
-  const rows = items.map(({ row }) => row);
+  const rows = items.map(shownIn);
   const isSame = previous !== undefined && isSameArray(previous.rows, rows);
   if (isSame && previous.next === next) return previous;
   return Object.freeze({ rows: isSame ? previous.rows : Object.freeze(rows), next });

@@ -5,6 +5,7 @@
  * the index for more when some leave. If that happens again and again, it also reads some spare rows ahead.
  */
 import { type Live, LiveValue } from '../../live/live.ts';
+import { viewOf, withView } from '../../live/view.ts';
 import { type Page, pageOf } from './page-cursor.ts';
 import type { QueryPlan } from './query-plan.ts';
 import { RowList, type ValidRow } from './row-list.ts';
@@ -47,11 +48,16 @@ export function readerOf(table: Table, finder: Finder | undefined): (id: string)
   return (id) => all.get(id);
 }
 
+/** What the live values of a query read. */
+export type SortedRows = Pick<Sorted, 'rows' | 'ids' | 'page' | 'first' | 'changeCount'> & {
+  readonly cursor: Pick<TableCursor, 'follow'>;
+};
+
 /** The matching rows in order, kept up to date. */
 export class Sorted {
   readonly cursor: TableCursor;
   readonly #table: Table;
-  readonly #plan: QueryPlan;
+  readonly plan: QueryPlan;
   readonly #finder: Finder | undefined;
   /** The number of rows to hold. */
   #room: number;
@@ -70,7 +76,7 @@ export class Sorted {
   constructor(table: Table, plan: QueryPlan, finder?: Finder) {
     this.#table = table;
     this.cursor = table.cursor();
-    this.#plan = plan;
+    this.plan = plan;
     this.#finder = finder;
     this.#room = finder?.canStop === true ? Math.max(1, plan.limit) : Number.POSITIVE_INFINITY;
     this.#list = new RowList(plan.compare);
@@ -83,14 +89,14 @@ export class Sorted {
   }
 
   readonly rows = (): readonly AnyRow[] =>
-    (this.#shownRows = this.list().snapshot('rows', this.#plan.limit, this.#shownRows));
+    (this.#shownRows = this.list().snapshot('rows', this.plan.limit, this.#shownRows));
 
   readonly ids = (): readonly string[] =>
-    (this.#shownIds = this.list().snapshot('ids', this.#plan.limit, this.#shownIds));
+    (this.#shownIds = this.list().snapshot('ids', this.plan.limit, this.#shownIds));
 
   readonly page = (): Page<AnyRow> => {
     if (this.#pageChangeCount !== this.changeCount()) {
-      this.#shownPage = pageOf(this.first(this.#plan.limit), this.#plan, this.#shownPage);
+      this.#shownPage = pageOf(this.first(this.plan.limit), this.plan, this.#shownPage);
       this.#pageChangeCount = this.#changeCount;
     }
     return this.#shownPage!;
@@ -117,7 +123,7 @@ export class Sorted {
   readonly #apply = (ids: ReadonlySet<string> | null): void => {
     this.#changeCount++;
     if (ids === null || ids.size > this.#room + CHANGES_MAX) return this.#load();
-    const plan = this.#plan;
+    const plan = this.plan;
     const read = readerOf(this.#table, this.#finder);
     for (const id of ids) {
       const stored = read(id);
@@ -140,7 +146,7 @@ export class Sorted {
   }
 
   #load(): void {
-    const plan = this.#plan;
+    const plan = this.plan;
     const items =
       this.#finder === undefined
         ? [...this.#table.all().values()].filter((stored) => isSelected(plan, stored, plan.after))
@@ -169,9 +175,12 @@ export class LiveQuery extends LiveValue<readonly AnyRow[]> implements Query<Any
   readonly ids: Live<readonly string[]>;
 
   /** `rows` is the result if that is more than the sorted rows. */
-  constructor(sorted: Sorted, rows = { get: sorted.rows, follow: sorted.cursor.follow }) {
+  constructor(sorted: SortedRows, rows = { get: sorted.rows, follow: sorted.cursor.follow }) {
     super(rows.get, rows.follow);
     // Referring to `this` keeps the query cached while an app holds only its ids.
-    this.ids = Object.assign(new LiveValue(sorted.ids, sorted.cursor.follow), { query: this });
+    const ids: Live<readonly string[]> = Object.assign(new LiveValue(sorted.ids, sorted.cursor.follow), {
+      query: this,
+    });
+    this.ids = withView(ids, () => viewOf(this).ids);
   }
 }

@@ -9,7 +9,13 @@ import { isSameArray } from '../../live/sharing.ts';
 import type { AnyRow, StoredRow } from '../reading/rows.ts';
 import { POSITION, type Sorts } from './sorting.ts';
 
-export type ValidRow = StoredRow & { readonly row: AnyRow };
+export type ValidRow = StoredRow & {
+  readonly row: AnyRow;
+  /** The current values of a row that is filtered and sorted by earlier ones (edited-rows.ts). */
+  readonly shown?: AnyRow | undefined;
+};
+
+export const shownIn = ({ row, shown = row }: ValidRow): AnyRow => shown;
 
 /** Returns the value of a row that a sort names. */
 export const valueIn = ({ row, position }: ValidRow, name: string): unknown =>
