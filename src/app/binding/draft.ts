@@ -12,6 +12,9 @@
  *
  * Any other write of this tab to the field, such as an undo, ends the draft at once, unless that would lose an invalid
  * text. An empty draft has nothing to lose, so an undo still fills an input that the user has cleared.
+ *
+ * Only the user's change is written (merge.ts). Deleting is one change, however many keys it takes: if "Tea", "Te", "T" ends in
+ * an invalid text, "Tea" is stored again. While the user types, the row keeps its place in all lists (queries/edited-rows.ts).
  */
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import { suffixOf } from '../../../crdts/rows/row-layout.ts';
@@ -21,11 +24,15 @@ import { isSame, keyOf } from '../collections/schema/equality.ts';
 import { asInput, type Collection, type Fields, type Issue } from '../collections/index.ts';
 import { inputFor } from '../collections/writing/inputs.ts';
 import { observe } from '../live/attention.ts';
+import { type Parts, partsOf } from '../collections/parts.ts';
+import { hubOf } from '../live/hub.ts';
 import { type Live, LiveValue } from '../live/live.ts';
 import { sourceOf } from '../live/source.ts';
 import type { AppStore } from '../../api/store/app-store.ts';
 import type { Write } from '../../runtime/node/write.ts';
 import { idle, type Timer } from '../../platform/system/timers.ts';
+import { onFormReset } from './form-reset.ts';
+import { merged } from './merge.ts';
 
 export interface Shown {
   readonly value: unknown;
@@ -37,6 +44,10 @@ export interface Shown {
 interface Entry extends Shown {
   /** The stored value when the draft was made. */
   readonly stored: unknown;
+  /** What the input showed at its last write, or else before the draft. The next write is the difference from it. */
+  readonly base: unknown;
+  /** True if it lacks a colleague's change that its write has kept. */
+  readonly isBehind: boolean;
   /** The refusals that were listed before it. */
   readonly refusedBefore: ReadonlySet<string>;
   /** Set once the stored value has replaced it. Only a refusal brings it back. */
@@ -45,11 +56,17 @@ interface Entry extends Shown {
   reverted?: { readonly stored: unknown };
 }
 
+/** The control that the user last changed. An app may pass an object of its own in place of an element. */
+type Used = Partial<Pick<HTMLInputElement, 'type' | 'form' | 'getRootNode'>>;
+
 type Refusal = Pick<RefusedWrite, 'id' | 'key' | 'fields' | 'value' | 'reason'>;
 
 const WITHHELD = 'You may not change this any more.';
 const NO_ROW = 'The row does not exist.';
 const ROW_IS_BACK = 'This is not saved, because the row was missing.';
+
+/** One click is a whole edit in these controls, so a row that it filters out leaves its list at once. */
+const CLICKED_TYPES = /^(?:checkbox|radio|select)/;
 
 /** Typing ends after a pause of this length. A longer one delays remote changes; a shorter one lets them interrupt. */
 export const PAUSE_MS = 1_500;
@@ -61,12 +78,22 @@ export class Draft {
   readonly #store: AppStore<Write>;
   readonly #rows: Collection<Fields>;
   readonly #id: string;
+  readonly #parts: Parts;
+  /** Set if the value is bound to controls that the draft does not know. */
+  hasModel = false;
   #entry: Entry | undefined;
+  #control: Used | undefined;
+  /** True from a change in `#control` until its blur. */
+  #isEditing = false;
+  /** The values before the current run of deletions, or before the current composition. */
+  #beforeDeleting: Pick<Entry, 'base' | 'stored'> | undefined;
   #last: Shown = { value: undefined, text: undefined, issue: undefined };
   #isComposing = false;
   #isWriting = false;
   /** Runs while the user is typing. */
   #pause: Timer | undefined;
+  /** Runs until the row may leave its lists. */
+  #leaving: Timer | undefined;
   /** Set while there are subscribers. */
   #wake: (() => void) | undefined;
   #stopWatching: (() => void) | undefined;
@@ -76,14 +103,16 @@ export class Draft {
     this.#store = store;
     this.#rows = rows;
     this.#id = id;
+    this.#parts = partsOf(hubOf(store), rows.definition);
     this.stored = rows.editable(id, name);
     this.column = rows.definition.columns.get(name) as Column;
     this.shown = new LiveValue(this.#get, (wake) => {
       this.#wake = wake;
-      const stop = this.stored.subscribe(this.#update);
+      const stops = [this.stored.subscribe(this.#update), onFormReset(this.#afterFormReset)];
       return () => {
-        stop();
+        stops.forEach((stop) => stop());
         this.#wake = undefined;
+        this.#isEditing = false;
         this.reset();
       };
     });
@@ -92,28 +121,83 @@ export class Draft {
   /** Makes `value` the draft, and writes it unless it is invalid. `issue` marks a text that gives no value. */
   readonly set = (value: unknown, text?: string, issue?: string): void => {
     const refusedBefore = new Set(this.#refusals().map((write) => keyOf(write)));
-    issue ??= this.#write(value);
-    this.#entry = { value, text, issue, stored: this.stored.get(), refusedBefore };
+    const before = this.#get();
+    const isRefused = before.issue !== undefined && this.#entry?.issue === undefined;
+    const entry = this.#entry?.isOver === true || isRefused ? undefined : this.#entry;
+    const stored = this.stored.get();
+    const isCounter = this.column.type === 'counter';
+    // A colleague's value is not replaced by what the user has deleted before it came.
+    const whole = isCounter || isSame(stored, entry?.stored) ? this.#beforeDeleting : undefined;
+    const isDeleting = this.#isTyped && (this.#isComposing || lengthOf({ value, text }) < lengthOf(before));
+    let base = entry === undefined ? stored : entry.base;
+    const next = merged(this.column, base, value, stored);
+    issue ??= this.#write(next);
+    this.#beforeDeleting = undefined;
+    if (issue === undefined) {
+      if (isDeleting) this.#beforeDeleting = whole ?? { base, stored };
+      base = value;
+    } else if (isDeleting && whole !== undefined) {
+      const restored = isCounter ? merged(this.column, base, whole.base, stored) : whole.stored;
+      if (this.#write(restored) === undefined) base = whole.base;
+    }
+    const isBehind = !isSame(next, value);
+    this.#entry = { value, text, issue, stored: this.stored.get(), base, isBehind, refusedBefore };
     this.#startTyping();
     this.#update();
   };
 
+  /** Call before `set` with the control that the user has changed. Returns true for its first change since it got the focus. */
+  use(control: object): boolean {
+    if (this.#isEditing && control === this.#control) return false;
+    this.#control = control;
+    this.#isEditing = true;
+    if (this.#isTyped && this.#wake !== undefined) this.#parts.edited.hold(this.#id, this);
+    return true;
+  }
+
+  /** A row stays in its list while the user goes on to another of its inputs. */
+  focus(control: object): void {
+    if (this.#parts.edited.isHeld(this.#id)) this.use(control);
+  }
+
   readonly reset = (): void => {
-    this.#entry = undefined;
+    this.#entry = this.#beforeDeleting = undefined;
     this.#endTyping();
   };
 
   readonly blur = (): void => {
     const entry = this.#entry;
     if (entry !== undefined && entry.issue === undefined) entry.isOver = true;
-    this.#isComposing = false;
+    this.#isComposing = this.#isEditing = false;
+    this.#beforeDeleting = undefined;
     this.#endTyping();
   };
 
+  get isComposing(): boolean {
+    return this.#isComposing;
+  }
+
   readonly setComposing = (isComposing: boolean): void => {
     this.#isComposing = isComposing;
+    if (!isComposing) this.#beforeDeleting = undefined;
     this.#startTyping();
   };
+
+  /** Tells the subscribers although nothing has changed, so that their controls show the value again. */
+  readonly refresh = (): void => {
+    this.#last = { ...this.#last };
+    this.#wake?.();
+  };
+
+  readonly #afterFormReset = (form: HTMLFormElement, isCancel: boolean): void => {
+    if (isCancel && this.#control?.form === form) this.reset();
+    // Every binding but a model sets this attribute. A form without it must not render each field of the page again.
+    if (this.hasModel || form.querySelector('[aria-invalid]') !== null) this.refresh();
+  };
+
+  get #isTyped(): boolean {
+    return this.#isEditing && !CLICKED_TYPES.test(this.#control?.type ?? '');
+  }
 
   #startTyping(): void {
     clearTimeout(this.#pause);
@@ -124,15 +208,30 @@ export class Draft {
     clearTimeout(this.#pause);
     this.#pause = undefined;
     this.#update();
+    // The click that has taken the focus away must still find its target, so the row does not leave at once.
+    clearTimeout(this.#leaving);
+    if (this.#wake === undefined) queueMicrotask(this.#release);
+    else if (this.#parts.edited.isHeld(this.#id)) this.#leaving = idle(setTimeout(this.#release, PAUSE_MS));
+  };
+
+  readonly #release = (): void => {
+    // A control keeps the focus, after a blur event, while the user is in another window.
+    const root = this.#control?.getRootNode?.() as Document | undefined;
+    const hasFocus = root === undefined ? this.#isEditing : root.activeElement === this.#control;
+    if (this.#wake !== undefined && (hasFocus || this.#hasUnstoredText)) return;
+    this.#isEditing = false;
+    this.#parts.edited.release(this.#id, this);
   };
 
   /** Returns the reason if the value was not written. */
   #write(value: unknown): string | undefined {
+    const { table } = this.#parts;
+    if (!table.exists(this.#id) || table.current(this.#id)?.isHidden) return NO_ROW;
     const changes = { [this.column.name]: this.#isExact(value) ? asInput(value) : value };
     this.#isWriting = true;
     try {
       void this.#rows.update(this.#id, changes as never);
-      return value !== undefined && this.stored.get() === undefined ? NO_ROW : undefined;
+      return undefined;
     } catch (error) {
       if (!(error instanceof HearsayError)) throw error;
       const { issues } = error.facts as { issues?: readonly Issue[] };
@@ -188,7 +287,9 @@ export class Draft {
       ((isTyping && !entry.isOver) || isSame(stored, (entry.reverted ??= { stored }).stored))
     )
       return { value, text, issue: refusal };
-    if (isChanged && !isTyping && issue === undefined) entry.isOver = true;
+    // A set has no text that a remote change could interrupt.
+    if ((isChanged || entry.isBehind) && (!isTyping || this.column.type === 'set') && issue === undefined)
+      entry.isOver = true;
     return entry.isOver ? plain : { value, text, issue };
   }
 
@@ -219,4 +320,10 @@ export class Draft {
     ];
     return () => stops.forEach((stop) => stop());
   }
+}
+
+/** Returns the number of characters that the user has typed, in all parts of the value. */
+function lengthOf({ value, text }: Pick<Shown, 'value' | 'text'>): number {
+  if (text !== undefined || typeof value !== 'object') return String((text ?? value ?? '') as string).length;
+  return Object.values(value ?? {}).reduce((sum: number, part) => sum + lengthOf({ value: part, text }), 0);
 }

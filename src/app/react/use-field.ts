@@ -1,9 +1,23 @@
 /** Binds an input to one field of a row. ../binding/draft.ts decides what the input shows. */
-import { useMemo } from 'react';
+import { useLayoutEffect, useMemo, useState } from 'react';
 import { localCollection } from '../collections/collection.ts';
 import { type Collection, type Definition, type Editable, type Fields } from '../collections/index.ts';
 import { Draft } from '../binding/draft.ts';
-import { type Control, enter, textOf } from '../binding/input.ts';
+import { momentOf } from '../binding/dates.ts';
+import {
+  choose,
+  type Control,
+  enter,
+  type FormControl,
+  isChosen,
+  leave,
+  onOptions,
+  type Option,
+  show,
+  textOf,
+  textsOf,
+} from '../binding/input.ts';
+import { assign } from '../binding/model.ts';
 import { useData } from './provider.ts';
 import { useLive } from './use-live.ts';
 
@@ -16,14 +30,23 @@ export interface FieldState<T> {
   readonly set: (value: T) => void;
   /** Drops the draft. What was written stays. */
   readonly reset: () => void;
-  /** For an `<input>`, `<textarea>` or `<select>` of a text or a number, and for the checkbox of a boolean. */
-  readonly props: {
-    readonly value: string;
+  /** Returns the props of the radio button for one value, or of the checkbox for one item of a set or an array. */
+  readonly option: (value: Option<T>) => {
     readonly checked: boolean;
     readonly 'aria-invalid': boolean;
     readonly onChange: (event: { readonly target: Control }) => void;
-    readonly onFocus: () => void;
-    readonly onBlur: () => void;
+  };
+  /**
+   * For an `<input>`, `<textarea>` or `<select>`, and for the checkbox of a boolean. For a date or a reference they also have
+   * a `ref`, which tells the type or the options of the control.
+   */
+  readonly props: {
+    readonly value: T extends readonly unknown[] ? readonly string[] : string;
+    readonly checked: boolean;
+    readonly 'aria-invalid': boolean;
+    readonly onChange: (event: { readonly target: Control }) => void;
+    readonly onFocus: (event?: { readonly target: object }) => void;
+    readonly onBlur: (event?: { readonly target: object }) => void;
     readonly onCompositionStart: () => void;
     readonly onCompositionEnd: () => void;
   };
@@ -45,24 +68,38 @@ export function useField<F extends Fields, Name extends keyof F & string>(
   const rows = localCollection(store, definition) as unknown as Collection<Fields>;
   const draft = useMemo(() => new Draft(store, rows, id, name), [store, rows, id, name]);
   const shown = useLive(draft.shown);
+  const [element, setElement] = useState<FormControl | null>(null);
+  useLayoutEffect(() => {
+    if (element?.localName !== 'select') return undefined;
+    // React shows the first option in place of one that is missing, and does not notice when that arrives.
+    show(draft, element);
+    return onOptions(element, () => show(draft, element));
+  });
   return useMemo(() => {
     const { value, issue } = shown;
+    // Any other field has no `ref`, because it would replace that of the app.
+    const needsElement = momentOf(value) !== undefined || draft.column.reference !== undefined;
     return {
       value: value as Editable<F, Name> | undefined,
       issue,
-      set: (next) => draft.set(next),
+      set: (next) => assign(draft, next),
       reset: draft.reset,
+      option: (option) => ({
+        checked: isChosen(shown, option),
+        'aria-invalid': issue !== undefined,
+        onChange: ({ target }) => choose(draft, option, target),
+      }),
       props: {
-        value: textOf(shown),
+        ...(needsElement && { ref: setElement }),
+        value: (textsOf(draft, shown) ?? textOf(shown, element?.type)) as never,
         checked: value === true,
         'aria-invalid': issue !== undefined,
         onChange: ({ target }) => enter(draft, target),
-        // A draft does not need it, but apps may call it.
-        onFocus: () => {},
-        onBlur: draft.blur,
+        onFocus: (event) => event?.target && draft.focus(event.target),
+        onBlur: (event) => leave(draft, event?.target as Control | undefined),
         onCompositionStart: () => draft.setComposing(true),
         onCompositionEnd: () => draft.setComposing(false),
       },
     };
-  }, [draft, shown]);
+  }, [draft, shown, element]);
 }

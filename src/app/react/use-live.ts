@@ -7,6 +7,7 @@
  */
 import { useEffect, useMemo, useRef, useSyncExternalStore } from 'react';
 import type { Live } from '../live/index.ts';
+import { viewOf } from '../live/view.ts';
 
 /**
  * Returns the current value of `live`, and renders the component again when it changes. With `select`, returns that
@@ -14,7 +15,8 @@ import type { Live } from '../live/index.ts';
  */
 export function useLive<T>(live: Live<T>): T;
 export function useLive<T, Part>(live: Live<T>, select: (value: T) => Part): Part;
-export function useLive<T>(live: Live<T>, select?: (value: T) => unknown): unknown {
+export function useLive<T>(given: Live<T>, select?: (value: T) => unknown): unknown {
+  const live = viewOf(given);
   const shown = useRef<unknown>(undefined);
   const get = useMemo(() => {
     let last: { readonly value: T; readonly part: unknown } | undefined;

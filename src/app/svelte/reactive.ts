@@ -2,6 +2,7 @@
 import { createSubscriber } from 'svelte/reactivity';
 import type { Read } from '../binding/scope.ts';
 import type { Live } from '../live/live.ts';
+import { viewOf } from '../live/view.ts';
 
 /** A template, `$derived` or `$effect` that reads `current` runs again when it changes. */
 export interface Reactive<T> {
@@ -15,7 +16,8 @@ export const valueOf = <T>(value: MaybeGetter<T>): T => (typeof value === 'funct
 const subscribers = new WeakMap<Live<unknown>, () => void>();
 
 /** Svelte subscribes while an effect depends on the value, and never on a server. */
-export const read: Read = (live) => {
+export const read: Read = (given) => {
+  const live = viewOf(given);
   if (!subscribers.has(live))
     subscribers.set(
       live,

@@ -1,13 +1,14 @@
 /** Binds an input to one field of a row. ../binding/draft.ts decides what the input shows. */
+import { hasContext } from 'svelte';
 import { on } from 'svelte/events';
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { Draft } from '../binding/draft.ts';
-import { type Control, enter, textOf } from '../binding/input.ts';
+import { isAssigningDefaults } from '../binding/form-reset.ts';
+import { type Control, enter, type FormControl, leave, onOptions, show } from '../binding/input.ts';
+import { assign, modelOf } from '../binding/model.ts';
 import type { Definition, Editable, Fields } from '../collections/index.ts';
 import { useScope } from './provider.ts';
 import { type MaybeGetter, read, valueOf } from './reactive.ts';
-
-type FormControl = HTMLInputElement | HTMLTextAreaElement | HTMLSelectElement;
 
 export interface Field<T> {
   /** The draft, or else the field as `Collection.editable` gives it. Undefined if there is no such row. Setting it writes it if it is valid. */
@@ -16,7 +17,7 @@ export interface Field<T> {
   readonly issue: string | undefined;
   /** Drops the draft. What was written stays. */
   readonly reset: () => void;
-  /** For `{@attach}` on an `<input>`, `<textarea>` or `<select>` of a text or a number, and on the checkbox of a boolean. */
+  /** For `{@attach}` on an `<input>`, `<textarea>` or `<select>`, and on the checkbox of a boolean. */
   readonly input: (element: Control) => () => void;
 }
 
@@ -36,10 +37,10 @@ export function useField<F extends Fields, Name extends keyof F & string>(
   const draft = (): Draft => drafts(valueOf(id));
   return {
     get value() {
-      return read(draft().shown).value as Editable<F, Name> | undefined;
+      return modelOf(draft(), read(draft().shown), isDefault) as Editable<F, Name> | undefined;
     },
     set value(next) {
-      draft().set(next);
+      assign(draft(), next, isDefault(draft().shown.get().value));
     },
     get issue() {
       return read(draft().shown).issue;
@@ -49,33 +50,42 @@ export function useField<F extends Fields, Name extends keyof F & string>(
   };
 }
 
+/** A binding assigns the default of its control when its form is reset, and when it mounts and finds no value. */
+const isDefault = (replaced: unknown): boolean =>
+  isAssigningDefaults() || ((replaced ?? null) === null && isRendering());
+
+/** Svelte has a context while it initialises a component or runs an effect, and none in the handler of a user's event. */
+function isRendering(): boolean {
+  try {
+    hasContext(isRendering);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
 /** Svelte's spread would assign `value` at each change, which erases a number that is half typed. So this sets the element itself. */
 function bind(element: FormControl, draft: Draft): () => void {
   if (element.type === 'radio')
     throw new HearsayError('InvalidOption', 'A radio button takes no attachment. Use bind:group={field.value}.');
-  const show = (): void => {
-    const shown = draft.shown.get();
-    const text = textOf(shown);
-    if (element.type === 'checkbox') (element as HTMLInputElement).checked = shown.value === true;
-    else if (element.value !== text) element.value = text;
-    element.setAttribute('aria-invalid', String(shown.issue !== undefined));
+  const update = (): void => {
+    show(draft, element);
+    element.setAttribute('aria-invalid', String(draft.shown.get().issue !== undefined));
   };
   // Removing the element blurs it in the middle of Svelte's update, where only a listener from `on` may change state.
   const listeners = [
     on(element, 'input', () => enter(draft, element)),
-    on(element, 'blur', draft.blur),
+    on(element, 'focus', () => draft.focus(element)),
+    on(element, 'blur', () => leave(draft, element)),
     on(element, 'compositionstart', () => draft.setComposing(true)),
     on(element, 'compositionend', () => draft.setComposing(false)),
+    onOptions(element, update),
   ];
-  // A `<select>` can take a value only once it has that option.
-  const options = new MutationObserver(show);
-  options.observe(element, { childList: true, subtree: true });
   let isBound = true;
-  const stop = draft.shown.subscribe(() => isBound && show());
+  const stop = draft.shown.subscribe(() => isBound && update());
   return () => {
     isBound = false;
     for (const remove of listeners) remove();
-    options.disconnect();
     // Svelte attaches anew whenever state that gives the id changes. If the id is the same, the draft must still have a subscriber then.
     queueMicrotask(stop);
   };

@@ -9,7 +9,7 @@ import type { NumberName } from '../collections/schema/fields.ts';
 import { liveCatchUp } from '../live/catch-up.ts';
 import { type LiveStatus, liveStatus } from '../live/status.ts';
 import { useScope } from './provider.ts';
-import { useComputed } from './use-live.ts';
+import { useComputed, useIsHydrating } from './use-live.ts';
 
 /** Returns the collection, for writing. */
 export function useCollection<F extends Fields>(definition: Definition<F>): Collection<F> {
@@ -31,7 +31,12 @@ export function useQuery<F extends Fields, I extends Include = Nothing>(
   options?: MaybeRefOrGetter<QueryOptions<F> & Including<I> & WithServerRows<NoInfer<RowWith<F, I>>>>,
 ): ComputedRef<readonly RowWith<F, I>[]> {
   const scope = useScope();
-  return useComputed((read) => scope.query(read, definition, toValue(options)));
+  const isHydrating = useIsHydrating();
+  return useComputed((read) => {
+    const given = toValue(options);
+    const rows = scope.query(read, definition, given);
+    return (isHydrating.value && given?.serverRows) || rows;
+  });
 }
 
 /** Like `useQuery`, but returns only the ids. */

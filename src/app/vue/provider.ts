@@ -22,7 +22,7 @@ import type { Store } from '../../api/store/store.ts';
 import { openedIn, spaceOpening, storeOpening, type StoreSource } from '../binding/opening.ts';
 import { type Providers, Scope } from '../binding/scope.ts';
 import { type NoticeOptions, showProvided } from '../notice/notice.ts';
-import { useComputed } from './use-live.ts';
+import { useComputed, useIsHydrating } from './use-live.ts';
 
 export interface StoreProviderProps {
   /** A new function does not reopen the store. Change the provider's `key` to do that. */
@@ -43,6 +43,8 @@ export interface SpaceProviderProps {
 }
 
 const SCOPE: InjectionKey<Scope> = Symbol('hearsay');
+/** The scopes that were open in their first render, and so in that of a server. */
+const openAtOnce = new WeakSet<Scope>();
 const ADVICE =
   'With rendersEarly, give useQuery its serverRows, and render the components that need more only once useIsOpen() is true.';
 
@@ -93,6 +95,7 @@ const Opened = /* @__PURE__ */ defineComponent(
   (props: { readonly open: () => Providers; readonly rendersEarly: boolean }, { slots }: SetupContext) => {
     const scope = new Scope(props.open(), ADVICE);
     provide(SCOPE, scope);
+    if (scope.isOpen) openAtOnce.add(scope);
     return (): VNodeChild => (scope.isOpen || props.rendersEarly ? slots.default?.() : slots.fallback?.());
   },
   { props: ['open', 'rendersEarly'] },
@@ -122,5 +125,6 @@ export function useSpace(): Space {
 /** Returns whether the nearest provider has opened its store or space. It can be false only with `rendersEarly`. */
 export function useIsOpen(): ComputedRef<boolean> {
   const scope = useScope();
-  return computed(() => scope.isOpen);
+  const isHydrating = useIsHydrating();
+  return computed(() => (isHydrating.value ? openAtOnce.has(scope) : scope.isOpen));
 }

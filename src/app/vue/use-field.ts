@@ -1,10 +1,27 @@
 /** Binds an input to one field of a row. ../binding/draft.ts decides what the input shows. */
-import { type MaybeRefOrGetter, toValue } from 'vue';
+import { type MaybeRefOrGetter, shallowRef, toValue, type VNode } from 'vue';
+import { isDateType } from '../binding/dates.ts';
 import type { Draft } from '../binding/draft.ts';
-import { type Control, enter, textOf } from '../binding/input.ts';
+import {
+  choose,
+  type Control,
+  enter,
+  type FormControl,
+  isChosen,
+  leave,
+  onOptions,
+  type Option,
+  show,
+  textOf,
+} from '../binding/input.ts';
+import { assign, modelOf } from '../binding/model.ts';
 import type { Definition, Editable, Fields } from '../collections/index.ts';
 import { useScope } from './provider.ts';
 import { useComputed } from './use-live.ts';
+
+interface Sent {
+  readonly target: unknown;
+}
 
 export interface Field<T> {
   /** The draft, or else the field as `Collection.editable` gives it. Undefined if there is no such row. Setting it writes it if it is valid. */
@@ -13,13 +30,20 @@ export interface Field<T> {
   readonly issue: string | undefined;
   /** Drops the draft. What was written stays. */
   readonly reset: () => void;
-  /** For `v-bind` on an `<input>`, `<textarea>` or `<select>` of a text or a number, and on the checkbox of a boolean. */
+  /** For `v-bind` on the radio button for one value, or on the checkbox for one item of a set or an array. */
+  readonly option: (value: Option<T>) => {
+    readonly checked: boolean;
+    readonly 'aria-invalid': boolean;
+    readonly onChange: (event: { readonly target: unknown }) => void;
+  };
+  /** For `v-bind` on an `<input>`, `<textarea>` or `<select>`, and on the checkbox of a boolean. */
   readonly props: {
-    readonly value: string;
+    readonly value?: string;
     readonly checked?: boolean;
     readonly 'aria-invalid': boolean;
     readonly onInput: (event: { readonly target: unknown }) => void;
-    readonly onBlur: () => void;
+    readonly onFocus: (event: { readonly target: unknown }) => void;
+    readonly onBlur: (event?: { readonly target: unknown }) => void;
     readonly onCompositionstart: () => void;
     readonly onCompositionend: () => void;
   };
@@ -41,26 +65,48 @@ export function useField<F extends Fields, Name extends keyof F & string>(
   const draft = (): Draft => drafts(toValue(id));
   const shown = useComputed((read) => read(draft().shown));
   const listeners = {
-    onInput: ({ target }: { readonly target: unknown }): void => enter(draft(), target as Control),
-    onBlur: (): void => draft().blur(),
+    onInput: ({ target }: Sent): void => enter(draft(), target as Control),
+    onFocus: ({ target }: Sent): void => draft().focus(target as Control),
+    onBlur: (event?: Sent): void => leave(draft(), event?.target as Control | undefined),
     onCompositionstart: (): void => draft().setComposing(true),
     onCompositionend: (): void => draft().setComposing(false),
   };
+  // What a date input or a select shows depends on the element, which only these hooks get.
+  const showIn = ({ type, el }: VNode): void => void (isControl(type) && show(draft(), el as FormControl));
+  const dateType = shallowRef<string>();
+  const hooks = {
+    onVnodeMounted(node: VNode): void {
+      if (!isControl(node.type)) return;
+      const element = node.el as FormControl;
+      if (isDateType(element.type)) dateType.value = element.type;
+      showIn(node);
+      onOptions(element, () => showIn(node));
+    },
+    onVnodeUpdated: showIn,
+  };
   return {
     get value() {
-      return shown.value.value as Editable<F, Name> | undefined;
+      return modelOf(draft(), shown.value) as Editable<F, Name> | undefined;
     },
     set value(next) {
-      draft().set(next);
+      assign(draft(), next);
     },
     get issue() {
       return shown.value.issue;
     },
     reset: () => draft().reset(),
+    option: (option) => ({
+      checked: isChosen(shown.value, option),
+      'aria-invalid': shown.value.issue !== undefined,
+      onChange: ({ target }) => choose(draft(), option, target as Control),
+    }),
     get props() {
       const { value, issue } = shown.value;
+      const text = !Array.isArray(value) && { value: textOf(shown.value, dateType.value) };
       const checked = typeof value === 'boolean' && { checked: value };
-      return { value: textOf(shown.value), ...checked, 'aria-invalid': issue !== undefined, ...listeners };
+      return { ...text, ...checked, 'aria-invalid': issue !== undefined, ...listeners, ...hooks };
     },
   };
 }
+
+const isControl = (type: unknown): boolean => type === 'input' || type === 'textarea' || type === 'select';

@@ -2,10 +2,13 @@
 import {
   computed,
   type ComputedRef,
+  getCurrentInstance,
   hasInjectionContext,
   inject,
   type MaybeRefOrGetter,
+  onMounted,
   onScopeDispose,
+  type Ref,
   shallowRef,
   ssrContextKey,
   toValue,
@@ -14,10 +17,22 @@ import {
 } from 'vue';
 import type { Read } from '../binding/scope.ts';
 import type { Live } from '../live/live.ts';
+import { viewOf } from '../live/view.ts';
 
 /** Returns the value of `live` as a ref. It needs no provider, so it also works in a Pinia store or another effect scope. */
 export function useLive<T>(live: MaybeRefOrGetter<Live<T>>): ComputedRef<T> {
   return useComputed((read) => read(toValue(live)));
+}
+
+/**
+ * Returns a ref that is true while the component takes over a server's HTML. It must render what the server did until then, even
+ * if its code arrives after the store has opened: Vue does not correct the attributes that differ.
+ */
+export function useIsHydrating(): Readonly<Ref<boolean>> {
+  // Only a component that hydrates has an element before it mounts.
+  const isHydrating = shallowRef(Boolean(getCurrentInstance()?.vnode.el));
+  if (isHydrating.value) onMounted(() => (isHydrating.value = false));
+  return isHydrating;
 }
 
 /** The live values that a computation has read, each with the value that it got. */
@@ -29,7 +44,8 @@ export function useComputed<T>(compute: (read: Read) => T): ComputedRef<T> {
   const run = computed((): { seen: Seen } & ({ value: T } | { error: unknown }) => {
     void changes.value;
     const seen: Seen = new Map();
-    const read: Read = (live) => {
+    const read: Read = (given) => {
+      const live = viewOf(given);
       const value = live.get();
       seen.set(live, value);
       return value;

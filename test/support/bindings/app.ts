@@ -14,6 +14,8 @@ export interface State {
   readonly done: boolean;
   /** `#above` counts the rows whose amount is above this, with a `where` function. */
   readonly floor: number;
+  /** Shows the form of forms.test.ts in place of the list. */
+  readonly isForm?: boolean;
   /** With these, the list renders before the store is open. */
   readonly serverRows?: readonly Task[] | undefined;
 }
@@ -35,7 +37,7 @@ function holdPauses(): () => void {
       ms === PAUSE_MS ? (pauses.set(--last, run), last) : start(run, ms, ...rest),
     clearTimeout: (timer: number) => pauses.delete(timer) || clear(timer),
   });
-  return () => pauses.forEach((run, timer) => pauses.delete(timer) && run());
+  return () => Array.from(pauses).forEach(([timer, run]) => pauses.delete(timer) && run());
 }
 
 function appOf(mount: Mount) {

@@ -3,6 +3,7 @@ import { Component, type ReactNode, StrictMode } from 'react';
 import { createRoot } from 'react-dom/client';
 import * as hooks from '../../../src/app/react/index.ts';
 import { install, type State } from './app.ts';
+import { Form } from './react-form.tsx';
 import { tasks, titlesOf } from './tasks.ts';
 
 function List(state: State): ReactNode {
@@ -68,7 +69,7 @@ install((target, state, openStore) => {
         <Boundary>
           <hooks.StoreProvider key={state.visit} store={() => openStore()} rendersEarly={rendersEarly}>
             <hooks.SpaceProvider name={state.space} rendersEarly={rendersEarly}>
-              <List {...state} />
+              {state.isForm ? <Form /> : <List {...state} />}
             </hooks.SpaceProvider>
           </hooks.StoreProvider>
         </Boundary>

@@ -3,6 +3,7 @@ import { createApp, defineComponent, h, onErrorCaptured, reactive, shallowRef, t
 import * as hooks from '../../../src/app/vue/index.ts';
 import { install } from './app.ts';
 import { tasks, titlesOf } from './tasks.ts';
+import { Form } from './vue-form.ts';
 
 install((target, first, openStore) => {
   const state = reactive({ ...first });
@@ -57,7 +58,7 @@ install((target, first, openStore) => {
         if (error.value) return h('p', { id: 'error' }, error.value.message);
         const rendersEarly = state.serverRows !== undefined;
         return h(hooks.StoreProvider, { key: state.visit, store: () => openStore(), rendersEarly }, () =>
-          h(hooks.SpaceProvider, { name: state.space, rendersEarly }, () => h(List)),
+          h(hooks.SpaceProvider, { name: state.space, rendersEarly }, () => h(state.isForm ? Form : List)),
         );
       };
     }),

@@ -1,12 +1,10 @@
 /** One suite of behaviour for `hearsay/react`, `hearsay/vue` and `hearsay/svelte`, in Chromium. test/support/bindings has the pages. */
-import { readFile } from 'node:fs/promises';
-import type { Plugin } from 'esbuild';
 import type { Page } from 'playwright-core';
-import { compile } from 'svelte/compiler';
 import { describe, expect, test } from 'vitest';
 import { collection } from '../../../../src/app/collections/index.ts';
 import { generateKey, issueToken, type OpenOptions } from '../../../../src/index.ts';
 import type { App, State } from '../../../support/bindings/app.ts';
+import { svelte } from '../../../support/bindings/svelte-plugin.ts';
 import { tasks } from '../../../support/bindings/tasks.ts';
 import { findBrowser } from '../../../support/browser/browser.ts';
 import { bundledSite } from '../../../support/browser/bundled-site.ts';
@@ -18,15 +16,6 @@ afterEachTidy();
 
 /** The global of the page. */
 declare const app: App;
-
-const svelte: Plugin = {
-  name: 'svelte',
-  setup(build) {
-    build.onLoad({ filter: /\.svelte$/ }, async ({ path }) => ({
-      contents: compile(await readFile(path, 'utf8'), { filename: path, runes: true, dev: true }).js.code,
-    }));
-  },
-};
 
 const shows = (page: Page, texts: Record<string, string>): Promise<void> =>
   eventually(async () => {

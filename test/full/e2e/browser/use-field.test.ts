@@ -175,8 +175,10 @@ describe.skipIf(command === undefined)('an input bound with useField', () => {
     await pause();
     await shows('trimmed', 'Sell');
 
-    await type('required', '\b\b\b');
+    await type('required', '\b\b');
     await stores('required', 'T');
+    await type('required', '\b');
+    await stores('required', 'Tea');
     await setRemotely('required', 'Oats');
     await page.focus('#plain');
     await shows('required', '', 'Enter a title.');
