@@ -1,7 +1,7 @@
 import { HearsayError } from 'hearsay';
 import { describeWithheld, refusedActions, type UnsavedRow, withheldWrites } from 'hearsay/accounts';
-import { useCollection, useLive, useQuery, useStatus, useStore } from 'hearsay/react';
-import { useState } from 'react';
+import { useCollection, useIsSaved, useLive, useQuery, useStatus, useStore } from 'hearsay/react';
+import { useEffect, useState } from 'react';
 import { call } from './api.ts';
 import { items, prefixOf, TEAM } from './schema.ts';
 
@@ -9,7 +9,8 @@ export function App({ user }: { user: string }) {
   const store = useStore();
   const sync = useStatus((status) => status.sync);
   const failure = useStatus((status) => status.failure?.message);
-  const isSignInNeeded = useStatus((status) => status.signIn?.isNeeded);
+  const isSaved = useIsSaved();
+  const isSignInNeeded = useIsLocked();
   const isInTeam = useStatus((status) => status.signIn?.write.includes(TEAM));
 
   async function signInAgain() {
@@ -25,23 +26,43 @@ export function App({ user }: { user: string }) {
       if (!confirm('Some changes are only on this device. Discard them?')) return;
       await store.destroy({ isForced: true });
     }
-    await call('sign-out');
+    // Offline this fails. The page still asks for a name, and the next sign-in replaces the session.
+    await call('sign-out').catch(console.warn);
   }
+
+  const state = sync === 'cut off' ? 'offline' : sync === 'in sync' && !isSaved ? 'not saved' : sync;
 
   return (
     <main>
       <header>
-        <span role="status">{`${user}: ${sync === 'cut off' ? 'offline' : sync}`}</span>
+        <span role="status">{`${user}: ${state}`}</span>
         {failure && <span role="alert">{`Not saved: ${failure}`}</span>}
         {isSignInNeeded && <button onClick={() => void signInAgain()}>Sign in again</button>}
         <button onClick={() => void signOut()}>Sign out</button>
       </header>
-      <NotSaved />
-      <List title="Private" prefix={prefixOf(user)} user={user} />
-      {isInTeam && <List title="Team" prefix={TEAM} user={user} />}
-      {isInTeam && <Form label="Team member" button="Remove" submit={(name) => call('remove', name)} />}
+      {isSignInNeeded ? (
+        <p>Your lists are hidden until you sign in again. Your changes are kept.</p>
+      ) : (
+        <>
+          <NotSaved />
+          <List title="Private" prefix={prefixOf(user)} user={user} />
+          {isInTeam && <List title="Team" prefix={TEAM} user={user} />}
+          {isInTeam && <Form label="Team member" button="Remove" submit={(name) => call('remove', name)} />}
+        </>
+      )}
     </main>
   );
+}
+
+/** True from when the user must sign in until they have a token again, also after a reload without a network. */
+function useIsLocked() {
+  const isNeeded = useStatus(({ signIn }) => signIn?.isNeeded);
+  const hasToken = useStatus(({ signIn }) => signIn?.reason === null && signIn.tokenId !== null);
+  useEffect(() => {
+    if (isNeeded) localStorage.setItem('locked', 'yes');
+    else if (hasToken) localStorage.removeItem('locked');
+  }, [isNeeded, hasToken]);
+  return isNeeded || (!hasToken && localStorage.getItem('locked') !== null);
 }
 
 function List({ title, prefix, user }: { title: string; prefix: string; user: string }) {
@@ -56,7 +77,8 @@ function List({ title, prefix, user }: { title: string; prefix: string; user: st
           <li key={id}>
             <span>{text}</span>
             {author !== user && <small>{author}</small>}
-            <button onClick={() => void list.delete(id)}>Delete</button>
+            {/* The second click of a double click would hit the next item. */}
+            <button onClick={({ detail }) => detail < 2 && void list.delete(id)}>Delete</button>
           </li>
         ))}
       </ul>
@@ -93,18 +115,26 @@ function NotSaved() {
 
 export function Form({ label, button, submit }: { label: string; button: string; submit: (text: string) => unknown }) {
   const [error, setError] = useState('');
-  async function run(text: string) {
+  const [text, setText] = useState('');
+  async function run() {
     try {
       setError('');
-      if (text !== '') await submit(text);
+      setText('');
+      if (text.trim() !== '') await submit(text.trim());
     } catch (error) {
+      setText((typed) => typed || text);
       setError((error as Error).message);
     }
   }
   return (
     <>
-      <form action={(form) => void run((form.get('text') as string).trim())}>
-        <input name="text" aria-label={label} placeholder={label} autoComplete="off" />
+      <form
+        onSubmit={(event) => {
+          event.preventDefault();
+          void run();
+        }}
+      >
+        <input aria-label={label} placeholder={label} value={text} onChange={({ target }) => setText(target.value)} />
         <button>{button}</button>
       </form>
       {error !== '' && <p role="alert">{error}</p>}

@@ -31,7 +31,7 @@ function Root() {
       token: () => call('token'),
     });
     return store.on('destroyed', () => {
-      localStorage.removeItem('user');
+      for (const key of ['user', 'locked']) localStorage.removeItem(key);
       setUser(null);
     });
   };

@@ -104,7 +104,8 @@ test.skipIf(command === undefined)('a refused write, expiry, removal from the te
   await enter(one.tabs[0], 'Team item', 'overnight');
   await eventually(async () => expect(Date.now()).toBeGreaterThan(expiredMs));
   one.line.mend();
-  await say(one.tabs, 'Sign in again');
+  await say(one.tabs, 'Your lists are hidden');
+  expect(await one.tabs[0].getByRole('listitem').count()).toBe(0);
   await show(two.tabs, 'Team', ['tea']);
   await one.tabs[1].getByRole('button', { name: 'Sign in again' }).click();
   await show(all, 'Team', ['tea', 'overnight']);
@@ -117,7 +118,7 @@ test.skipIf(command === undefined)('a refused write, expiry, removal from the te
   one.line.mend();
   await say(one.tabs, 'Not saved: “too late”');
   for (const tab of one.tabs) await tab.getByRole('region', { name: 'Team' }).waitFor({ state: 'detached' });
-  await say(one.tabs, 'one: in sync');
+  await say(one.tabs, 'one: not saved');
   await show(two.tabs, 'Team', ['tea', 'overnight']);
 
   // Signing out asks first, because of the withheld write. The next user sees nothing of the previous one.
@@ -138,5 +139,10 @@ test.skipIf(command === undefined)('a refused write, expiry, removal from the te
   await signOut(one.tabs[0]);
   await enter(one.tabs[0], 'Your name', 'one');
   await show(one.tabs, 'Private', ['secret', 'kept']);
+
+  // A double click deletes one item.
+  await one.tabs[0].getByRole('button', { name: 'Delete' }).first().dblclick({ delay: 100 });
+  await enter(one.tabs[0], 'Private item', 'last');
+  await show(one.tabs, 'Private', ['kept', 'last']);
   expect(errors).toEqual([]);
 });
