@@ -1,7 +1,7 @@
 /** The app's server code. Every member of the cluster runs it: `hearsay start --backend dist/server/backend.js`. */
 import { type Backend, type FunctionCall, HearsayError, type Store } from 'hearsay';
 import { QUOTA_BYTES, USER_BYTES_MAX } from '../src/schema.ts';
-import { isGuest, functions as linkFunctions } from './links.ts';
+import { functions as linkFunctions, onlyFunctionOf } from './links.ts';
 import { notifyAssignees } from './notify.ts';
 import { createSecret } from './roles.ts';
 import { rules } from './rules.ts';
@@ -18,13 +18,12 @@ export default {
   validate: rules,
   // The token names only the user.
   identify: ({ claims }) => Buffer.byteLength(claims.sub) <= USER_BYTES_MAX && { quotaBytes: QUOTA_BYTES },
-  authorize: async ({ user, claims, space }) => (isGuest(claims) ? null : authorize(await store, user, space)),
+  authorize: async ({ user, claims, space }) => (onlyFunctionOf(claims) ? null : authorize(await store, user, space)),
   functions: Object.fromEntries(
     Object.entries(functions).map(([name, run]) => [
       name,
       async (call: FunctionCall) => {
-        if (isGuest(call.claims) && name !== 'signUp')
-          throw new HearsayError('NotPermitted', 'Accept the invitation first.');
+        if (name !== (onlyFunctionOf(call.claims) ?? name)) throw new HearsayError('NotPermitted', 'Sign in first.');
         return run(await store, call);
       },
     ]),

@@ -52,7 +52,7 @@ async function notify(store: Store, team: string, { id: task, title, assignee: u
   signal.throwIfAborted();
   // A crash between these two steps repeats the request, with the same key.
   await post(id, { user, team, task, title }, signal);
-  await inbox.insert({ id, team, title, atMs: Date.now() });
+  await inbox.insert({ id, team, task, atMs: Date.now() });
 }
 
 async function post(key: string, body: object, signal: AbortSignal) {

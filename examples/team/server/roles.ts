@@ -55,7 +55,7 @@ export function timesOf(row?: { proofs: readonly string[] }): Pick<Grant, 'since
 }
 
 /** Returns the row of a user who is or was in the team. */
-async function rowOf(space: Space, user: string) {
+export async function rowOf(space: Space, user: string) {
   await space.refresh(`members/${memberId(user)}`, { r: 'quorum' });
   return collection(space, members).get(memberId(user));
 }

@@ -4,7 +4,7 @@
  * It reads from a quorum and writes to one. So every member of the cluster sees a finished change, also while one of
  * three is down. Without a quorum, calls fail and devices keep the rights that they had.
  */
-import { createHash, randomBytes, randomUUID } from 'node:crypto';
+import { createHash, randomUUID } from 'node:crypto';
 import { type Authorization, type FunctionCall, HearsayError, type Space, type Store } from 'hearsay';
 import { collection } from 'hearsay/collections';
 import * as z from 'zod';
@@ -21,7 +21,7 @@ import {
   userSchema,
   userSpace,
 } from '../src/schema.ts';
-import { apply, grant, grantIn, isGenuine, list, memberOf, QUORUM, timesOf } from './roles.ts';
+import { apply, grant, grantIn, isGenuine, list, memberOf, QUORUM, rowOf, timesOf } from './roles.ts';
 
 export const INVITATION_MS = 7 * 24 * 3_600_000;
 const TEAMS_MAX = 100;
@@ -37,30 +37,36 @@ export async function authorize(store: Store, user: string, name: string): Promi
   return member && { read: [''], write: [...teamWork.prefixes, PRESENCE] };
 }
 
-/** The page runs these with `client.call`. `user` comes from the caller's token, and `input` is not trusted. */
+/**
+ * The page runs these with `client.call`. `user` comes from the caller's token, and `input` is not trusted.
+ * A reply can be lost, so each is safe to repeat. What a call creates gets its id from the page's `attempt` (src/api.ts).
+ */
 export const functions = {
   async createTeam(store: Store, { user, input }: FunctionCall) {
-    const { teamName, name } = parse({ teamName: Name, name: Name }, input);
+    const { teamName, name, attempt } = parse({ teamName: Name, name: Name, attempt: Attempt }, input);
     await using home = await store.space(userSpace(user));
     await home.refresh('teams/', { r: 'quorum', isPrefix: true });
-    if ([...home.keys('teams/')].length >= TEAMS_MAX) throw refusal(`You are already in ${TEAMS_MAX} teams.`);
-    const team = randomUUID();
+    const team = uuidOf(user, attempt);
+    const listed = [...home.keys('teams/')];
+    if (listed.includes(`teams/${team}`)) return team;
+    if (listed.length >= TEAMS_MAX) throw refusal(`You are already in ${TEAMS_MAX} teams.`);
     await grant(store, { team, teamName, user, name, role: 'owner' });
     return team;
   },
 
   /** Returns the secret of a link that admits one user. */
   async invite(store: Store, { user, input }: FunctionCall) {
-    const { team, role } = parse({ team: z.uuid(), role: GrantedRole }, input);
+    const { team, role, attempt } = parse({ team: z.uuid(), role: GrantedRole, attempt: Attempt }, input);
     await using space = await store.space(teamSpace(team));
     await requireGranter(store, space, user);
     await space.refresh('invitations/', { r: 'quorum', isPrefix: true });
     const rows = collection(space.with(QUORUM), invitations);
+    const secret = uuidOf(user, attempt);
+    if (rows.get(hashOf(secret)) !== undefined) return secret;
     const all = rows.query().get();
     const expired = all.filter(({ expiresMs }) => expiresMs < Date.now());
     if (all.filter(({ usedBy, expiresMs }) => usedBy.length === 0 && expiresMs >= Date.now()).length >= INVITATIONS_MAX)
       throw refusal(`This team has ${INVITATIONS_MAX} open invitations. Revoke some first.`);
-    const secret = randomBytes(24).toString('base64url');
     const added = rows.insert({ id: hashOf(secret), role, invitedBy: user, expiresMs: Date.now() + INVITATION_MS });
     await Promise.all([added, ...expired.map(({ id }) => rows.delete(id))]);
     return secret;
@@ -71,10 +77,11 @@ export const functions = {
     await using space = await store.space(teamSpace(team));
     await requireAdmin(store, space, user);
     await space.refresh(`invitations/${id}`, { r: 'quorum' });
-    await collection(space.with(QUORUM), invitations).delete(id);
+    const rows = collection(space.with(QUORUM), invitations);
+    if (rows.get(id) !== undefined) await rows.delete(id);
   },
 
-  /** For a user who is in the team already, it only repeats the last step, and returns their role. Otherwise null. */
+  /** Returns null if the invitation has admitted the user, and their role if they were in the team without it. */
   async join(store: Store, { user, input }: FunctionCall) {
     const Team = z.uuid('This invitation link is not valid. Check that you have copied all of it.');
     const { team, secret, name } = parse({ team: Team, secret: z.string(), name: Name }, input);
@@ -83,7 +90,8 @@ export const functions = {
     const teamName = await nameOf(space);
     if (member !== undefined) {
       await list(store, user, team, teamName);
-      return member.role;
+      await space.refresh(`invitations/${hashOf(secret)}`, { r: 'quorum' });
+      return collection(space, invitations).get(hashOf(secret))?.usedBy.includes(user) ? null : member.role;
     }
     const role = await claim(store, space, hashOf(secret), user);
     if (role === undefined) throw refusal('This invitation has expired or was used. Ask for a new one.');
@@ -107,6 +115,7 @@ export const functions = {
     const { team, member } = parse({ team: z.uuid(), member: UserId }, input);
     await using space = await store.space(teamSpace(team));
     if (member !== user) await requireGranter(store, space, user);
+    if ((await rowOf(space, member))?.role === null) return;
     const { name } = await changeable(space, member);
     await grant(store, { team, teamName: await nameOf(space), user: member, name, role: null });
   },
@@ -146,7 +155,10 @@ async function claim(store: Store, space: Space, id: string, user: string) {
   const rows = collection(space.with(QUORUM), invitations);
   await space.refresh(`invitations/${id}`, { r: 'quorum' });
   const invitation = rows.get(id);
-  if (invitation === undefined || invitation.usedBy.length > 0 || invitation.expiresMs < Date.now()) return undefined;
+  if (invitation === undefined || invitation.expiresMs < Date.now()) return undefined;
+  // A user whose call has failed halfway may try again. One who has been in the team since may not.
+  const isRetry = invitation.usedBy.includes(user) && (await rowOf(space, user)) === undefined;
+  if (invitation.usedBy.length > 0 && !isRetry) return undefined;
   // After a restore, an older invitation may have been used or revoked since the backup.
   if (invitation.expiresMs - INVITATION_MS < (store.status().recovery?.openedAtMs ?? 0)) return undefined;
   // A link ends with its author's role, or an admin could keep one for after their removal.
@@ -180,12 +192,17 @@ async function changeable(space: Space, user: string) {
   return member;
 }
 
-function parse<Shape extends z.ZodRawShape>(shape: Shape, input: unknown) {
+export function parse<Shape extends z.ZodRawShape>(shape: Shape, input: unknown) {
   const { data, error } = z.object(shape).safeParse(input);
   if (error) throw new HearsayError('InvalidRequest', error.issues[0].message);
   return data;
 }
 
+/** Returns an id in the form of a UUID, which is the same for the same parts and does not reveal them. */
+export const uuidOf = (...parts: string[]) =>
+  hashOf(JSON.stringify(parts)).replace(/^(.{8})(.{4})(.{3})(.{3})(.{12}).*/, '$1-$2-8$3-8$4-$5');
+
+const Attempt = z.uuid().default(() => randomUUID());
 const UserId = z.string().min(1).max(USER_BYTES_MAX);
 const refusal = (message: string) => new HearsayError('NotPermitted', message);
 const hashOf = (secret: string) => createHash('sha256').update(secret).digest('hex');

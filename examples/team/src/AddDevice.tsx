@@ -13,7 +13,7 @@ export function AddDevice() {
     <>
       <h1>Add a device</h1>
       <section className="card stack">
-        <small>Open the link on your other device within ten minutes. Whoever has it can sign in as you.</small>
+        <small>Open the link on your other device within ten minutes. It works once, for whoever has it.</small>
         <div className="row">
           <button className="primary" disabled={isBusy} onClick={() => run(create)}>
             Create link

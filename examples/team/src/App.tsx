@@ -1,13 +1,15 @@
 /** The frame of the app. Its hooks read the user's own space, and `Team` opens a team's. */
-import { HearsayError } from 'hearsay';
-import { SpaceProvider, useCollection, useQuery, useStatus, useStore } from 'hearsay/react';
+import { SpaceProvider, useQuery, useStatus, useStore } from 'hearsay/react';
 import { useEffect, useState } from 'react';
 import { AddDevice } from './AddDevice.tsx';
 import { call } from './api.ts';
-import { auth, isByLink } from './auth/index.ts';
+import { isByLink } from './auth/index.ts';
+import { UnsentComments } from './Comments.tsx';
+import { Inbox, useUnread } from './Inbox.tsx';
 import { MyTasks } from './MyTasks.tsx';
 import { NotSaved } from './NotSaved.tsx';
-import { notifications, teams, teamSpace } from './schema.ts';
+import { teams, teamSpace } from './schema.ts';
+import { SignOutButton } from './SignOut.tsx';
 import { Status } from './Status.tsx';
 import { Team } from './Team.tsx';
 import { Avatar, TextForm, useAction, useRoute, useSession } from './ui.tsx';
@@ -17,7 +19,7 @@ export function App() {
   const store = useStore();
   const [screen, team = '', rest] = useRoute();
   const myTeams = useQuery(teams, { orderBy: 'name' });
-  const unread = useQuery(notifications, { where: { isRead: false } }).length;
+  const unread = useUnread().length;
   const isLoading = useStatus((status) => status.isLoading);
   const isPaused = useStatus(({ peers }) => peers.isPaused === true);
   const { run, problem } = useAction();
@@ -28,18 +30,6 @@ export function App() {
 
   async function createTeam(teamName: string) {
     location.hash = `/teams/${await call('createTeam', { teamName, name })}`;
-  }
-
-  async function signOut() {
-    if (isByLink && !confirm('To sign in again, you need a new link. Sign out?')) return;
-    try {
-      await store.destroy();
-    } catch (error) {
-      if (!(error instanceof HearsayError && error.code === 'WritesUnsent')) throw error;
-      if (!confirm('Some changes are only on this device. Discard them and sign out?')) return;
-      await store.destroy({ isForced: true });
-    }
-    await auth.signOut();
   }
 
   return (
@@ -82,9 +72,7 @@ export function App() {
         </label>
         <footer className="row">
           <Avatar id={user} name={name} /> <span className="grow">{name}</span>
-          <button className="quiet" onClick={() => run(signOut)}>
-            Sign out
-          </button>
+          <SignOutButton />
         </footer>
         {problem}
       </aside>
@@ -95,6 +83,7 @@ export function App() {
           </a>
         )}
         <NotSaved />
+        <UnsentComments />
         {screen === 'teams' && /^[\w-]{1,64}$/.test(team) ? (
           <SpaceProvider name={teamSpace(team)}>
             <Team team={team} tab={rest} />
@@ -144,36 +133,5 @@ function Join({ team, secret }: { team: string; secret: string }) {
       </button>
       {problem}
     </section>
-  );
-}
-
-function Inbox() {
-  const rows = useCollection(notifications);
-  const all = useQuery(notifications, { orderBy: ['atMs', 'desc'], limit: 100 });
-  const myTeams = useQuery(teams);
-  const markAllRead = () =>
-    rows
-      .query({ where: { isRead: false } })
-      .get()
-      .forEach(({ id }) => void rows.update(id, { isRead: true }));
-  return (
-    <>
-      <div className="row">
-        <h1 className="grow">Inbox</h1>
-        <button onClick={markAllRead}>Mark all as read</button>
-      </div>
-      <ul className="card list" aria-label="Notifications">
-        {all.map(({ id, team, title, atMs, isRead }) => (
-          <li key={id} className={isRead ? 'row' : 'row unread'}>
-            <a className="grow" href={`#/teams/${team}`} onClick={() => void rows.update(id, { isRead: true })}>
-              {title}
-              <small>Assigned to you in {myTeams.find(({ id }) => id === team)?.name ?? 'a former team'}</small>
-            </a>
-            <small>{new Date(atMs).toLocaleDateString()}</small>
-          </li>
-        ))}
-      </ul>
-      {all.length === 0 && <p className="empty">Tasks that are assigned to you appear here.</p>}
-    </>
   );
 }

@@ -62,6 +62,7 @@ export default function Note({ mayEdit }: { mayEdit: boolean }) {
             <button
               key={name}
               className="quiet"
+              data-repeats
               aria-pressed={active.includes(name)}
               // Keeps the focus in the editor, so that a phone's keyboard stays open.
               onMouseDown={(event) => event.preventDefault()}

@@ -1,12 +1,13 @@
+import { useSyncExternalStore } from 'react';
 import { auth, isByLink, isLocal } from './auth/index.ts';
-import { hasLink, nameInLink } from './auth/link.ts';
-import { Problem, TextForm, useAction, useRoute } from './ui.tsx';
+import { leaveLink, nameIn, pendingLink } from './auth/link.ts';
+import { onHashChange, Problem, TextForm, useAction } from './ui.tsx';
 
 export function SignIn({ problem: earlier }: { problem?: string }) {
   const { run, isBusy, problem } = useAction();
   // The user may paste a link into this tab.
-  useRoute();
-  const name = isByLink ? nameInLink() : undefined;
+  const link = useSyncExternalStore(onHashChange, pendingLink);
+  const name = nameIn(link);
   return (
     <main className="card welcome">
       <img src="/icon.svg" alt="" />
@@ -21,7 +22,7 @@ export function SignIn({ problem: earlier }: { problem?: string }) {
         <button className="primary" disabled={isBusy} onClick={() => run(() => auth.signIn(name))}>
           Sign in as {name}
         </button>
-      ) : isByLink && hasLink() ? (
+      ) : link !== '' ? (
         <TextForm label="Your name" button="Sign in" maxLength={40} submit={(name) => auth.signIn(name)} />
       ) : isByLink ? (
         <small>
@@ -34,6 +35,11 @@ export function SignIn({ problem: earlier }: { problem?: string }) {
       )}
       {problem}
       <Problem>{earlier}</Problem>
+      {link !== '' && (
+        <button className="quiet" onClick={() => leaveLink()}>
+          Cancel
+        </button>
+      )}
     </main>
   );
 }

@@ -63,10 +63,10 @@ export function Tasks({ me, people, history }: Props) {
           </button>
         )}
         <small className="grow">{`${shown.filter(({ done }) => done).length} of ${shown.length} done`}</small>
-        <button className="quiet" disabled={!canUndo} onClick={() => run(() => history.undo())}>
+        <button className="quiet" data-repeats disabled={!canUndo} onClick={() => run(() => history.undo())}>
           Undo
         </button>
-        <button className="quiet" disabled={!canRedo} onClick={() => run(() => history.redo())}>
+        <button className="quiet" data-repeats disabled={!canRedo} onClick={() => run(() => history.redo())}>
           Redo
         </button>
       </div>

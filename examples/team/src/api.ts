@@ -5,9 +5,17 @@ import { auth } from './auth/index.ts';
 
 const client = new Client(location.origin, { token: auth.getToken });
 
+/** A call without a reply may have run. Repeating it sends the same `attempt`, so the server creates nothing twice. */
+const attempts = new Map<string, string>();
+
 export async function call<Name extends keyof Functions>(name: Name, input: Record<string, string | string[]>) {
+  const key = JSON.stringify([name, input]);
+  const attempt = attempts.get(key) ?? crypto.randomUUID();
+  attempts.set(key, attempt);
   try {
-    return await client.call<Awaited<ReturnType<Functions[Name]>>>(name, input);
+    const result = await client.call<Awaited<ReturnType<Functions[Name]>>>(name, { ...input, attempt });
+    attempts.delete(key);
+    return result;
   } catch (error) {
     // Only a function's own refusals are written for the user.
     if (error instanceof ClientError && ['NotPermitted', 'InvalidRequest'].includes(error.code)) throw error;

@@ -9,7 +9,8 @@ import { ErrorBoundary } from './ErrorBoundary.tsx';
 import { returnRolesAfterRestores } from './recovery.ts';
 import { userSpace } from './schema.ts';
 import { SignIn } from './SignIn.tsx';
-import { SessionContext } from './ui.tsx';
+import { forgetUser, WhileSignedIn } from './SignOut.tsx';
+import { ignoreSecondClick, SessionContext } from './ui.tsx';
 import { Update } from './Update.tsx';
 
 const STORE = { name: 'team', appVersion: 1 };
@@ -25,11 +26,15 @@ async function openStore({ user }: Session) {
       throw error;
     }
     await (await open(STORE)).destroy({ isForced: true });
+    forgetUser();
     return open(options);
   });
   returnRolesAfterRestores(store);
   // Every tab gets this event when the user signs out in one.
-  return store.on('destroyed', () => showSignIn());
+  return store.on('destroyed', () => {
+    forgetUser();
+    showSignIn();
+  });
 }
 
 function showApp(session: Session) {
@@ -38,9 +43,11 @@ function showApp(session: Session) {
       <ErrorBoundary>
         <SessionContext value={session}>
           <StoreProvider store={() => openStore(session)}>
-            <SpaceProvider name={userSpace(session.user)}>
-              <App />
-            </SpaceProvider>
+            <WhileSignedIn>
+              <SpaceProvider name={userSpace(session.user)}>
+                <App />
+              </SpaceProvider>
+            </WhileSignedIn>
             <Update />
           </StoreProvider>
         </SessionContext>
@@ -48,6 +55,8 @@ function showApp(session: Session) {
     </StrictMode>,
   );
 }
+
+addEventListener('click', ignoreSecondClick, { capture: true });
 
 auth.session().then(
   (session) => (session === null ? showSignIn() : showApp(session)),

@@ -109,15 +109,12 @@ export const teamWork = teamSchema.without('name', 'members', 'invitations');
 /** The user's list of teams. It gives no rights: only a team's `members` do. */
 export const teams = defineCollection('teams', { name: Name });
 
-export const notifications = defineCollection(
-  'notifications',
-  {
-    title: z.string(),
-    team: z.string(),
-    atMs: z.number(),
-    isRead: false,
-  },
-  { title: 'title' },
-);
+/** A user keeps their own space when they leave a team. So this holds only ids, and nothing that the team has written. */
+export const notifications = defineCollection('notifications', {
+  team: z.string(),
+  task: z.string(),
+  atMs: z.number(),
+  isRead: false,
+});
 
 export const userSchema = defineSchema({ teams, notifications }, { spaces: 'user:' });

@@ -1,10 +1,11 @@
 /** The parts that several screens share. */
 import type { StoreStatus } from 'hearsay';
+import { oneOf } from 'hearsay/collections';
 import { liveStatus } from 'hearsay/live';
-import { useLive, useQuery, useStore } from 'hearsay/react';
-import { createContext, type ReactNode, use, useMemo, useState, useSyncExternalStore } from 'react';
+import { useLive, useQuery, useQueryAcross, useStore } from 'hearsay/react';
+import { createContext, type ReactNode, use, useMemo, useRef, useState, useSyncExternalStore } from 'react';
 import type { Session } from './auth/types.ts';
-import { type Member, members } from './schema.ts';
+import { type Member, members, tasks } from './schema.ts';
 
 export const SessionContext = createContext<Session | null>(null);
 export const useSession = () => use(SessionContext)!;
@@ -24,9 +25,16 @@ export function useNameOf() {
   return (user: unknown) => people.find((member) => member.user === user)?.name;
 }
 
+/** Looks up tasks in any of the user's teams. `titles` is by id, and lacks those that the device does not show. */
+export function useTitles(wanted: readonly { space: string; task: string }[]) {
+  const spaces = wanted.map(({ space }) => space);
+  const { rows, isLoading } = useQueryAcross(spaces, tasks, { where: { id: oneOf(wanted.map(({ task }) => task)) } });
+  return { titles: new Map(rows.map(({ row }) => [row.id, row.title])), isLoading };
+}
+
 export const counted = (count: number, noun: string) => `${count} ${noun}${count === 1 ? '' : 's'}`;
 
-function onHashChange(listener: () => void) {
+export function onHashChange(listener: () => void) {
   addEventListener('hashchange', listener);
   return () => removeEventListener('hashchange', listener);
 }
@@ -36,6 +44,17 @@ export const useRoute = (): (string | undefined)[] =>
   useSyncExternalStore(onHashChange, () => location.hash)
     .split('/')
     .slice(1);
+
+/**
+ * Makes a double click count once. Its first click may remove or move a row, and the second would then hit the next one.
+ * A button with `data-repeats` takes every click.
+ */
+export function ignoreSecondClick(event: MouseEvent) {
+  const control = (event.target as Element).closest('button:not([data-repeats]), [type=checkbox]');
+  if (event.detail < 2 || control === null) return;
+  event.preventDefault();
+  event.stopPropagation();
+}
 
 /** Runs a user's action, and keeps its error for display. */
 export function useAction() {
@@ -65,18 +84,22 @@ interface TextFormProps {
   button: string;
   maxLength: number;
   submit: (text: string) => unknown;
+  /** For a text that must outlast the form. */
+  state?: [text: string, setText: (text: string) => void];
 }
 
 /** One input and a button. The text returns if `submit` fails. */
-export function TextForm({ label, button, maxLength, submit }: TextFormProps) {
-  const [text, setText] = useState('');
+export function TextForm({ label, button, maxLength, submit, state }: TextFormProps) {
+  const ownState = useState('');
+  const [text, setText] = state ?? ownState;
+  const input = useRef<HTMLInputElement>(null);
   const { run, problem } = useAction();
   async function send() {
     setText('');
     try {
       if (text.trim() !== '') await submit(text.trim());
     } catch (error) {
-      setText((typed) => typed || text);
+      setText(input.current?.value || text);
       throw error;
     }
   }
@@ -90,6 +113,7 @@ export function TextForm({ label, button, maxLength, submit }: TextFormProps) {
         }}
       >
         <input
+          ref={input}
           aria-label={label}
           placeholder={label}
           maxLength={maxLength}

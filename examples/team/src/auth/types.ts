@@ -8,7 +8,7 @@ export interface Session {
 export interface Auth {
   /** Returns who is signed in on this device, also offline. It first completes a sign-in that has just returned. */
   session(): Promise<Session | null>;
-  /** Loads another page, or says which link the user needs. A provider does not use `name`. */
+  /** Loads another page. A provider does not use `name`. */
   signIn(name: string): Promise<void>;
   signOut(): Promise<void>;
   /** Returns null if the user must sign in again, and throws if the provider cannot be reached. */

@@ -62,6 +62,21 @@ test.skipIf(!hasCaddy).each([
   await user.hasStatus('No access.*');
 });
 
+/** Lets the server run the page's next call, and drops the reply. Resolves when the page has said so. */
+async function loseReply(user: TeamUser, action: () => Promise<void>): Promise<void> {
+  await user.page.evaluate(() => {
+    const send = fetch;
+    globalThis.fetch = async (...request) => {
+      const response = await send(...request);
+      if (!/sign(In|Up)|createTeam/.test(request[1]?.body as string)) return response;
+      globalThis.fetch = send;
+      throw new TypeError('Failed to fetch');
+    };
+  });
+  await action();
+  await user.sees(user.page.getByRole('alert'), /try again/i);
+}
+
 test.skipIf(!hasCaddy)('team: the operator invites the first user, who invites the others', async () => {
   const { app, site, env, hearsay } = await release('team');
   await hearsay('spaces', 'enable', '--copies', '3');
@@ -88,20 +103,28 @@ test.skipIf(!hasCaddy)('team: the operator invites the first user, who invites t
   await ann.click('Create invitation');
   const invitation = await ann.page.getByLabel('Invitation link').inputValue();
 
-  // An invitation's token can only sign up. A token that is not from a link, such as a provider's, gets no other.
+  // The token of a link can only sign in or up. A token that is not from a link, such as a provider's, gets no other.
   const [team, , guestToken] = invitation.split('/').slice(-3) as [string, string, string];
   const guest = new Client(env.HEARSAY_URL, { token: guestToken });
   const other = new Client(env.HEARSAY_URL, { token: (await hearsay('token', 'issue', 'cy')).trim() });
+  const link = new Client(env.HEARSAY_URL, { token: (await linkFor('ann')).split('/').at(-1)! });
   const refused = [
     guest.call('createTeam', { teamName: 'Mine', name: 'Guest' }),
-    guest.space(`team:${team}`).register('name').get(),
-    ...[guest, other].flatMap((client) => ['renew', 'deviceToken', 'guestToken'].map((name) => client.call(name))),
+    ...[guest, link].map((client) => client.space(`team:${team}`).register('name').get()),
+    ...[guest, link, other].flatMap((client) =>
+      ['renew', 'deviceToken', 'guestToken'].map((name) => client.call(name)),
+    ),
   ];
   expect(await Promise.all(refused.map((each) => each.catch(codeOf)))).toEqual(refused.map(() => 'NotPermitted'));
 
   await signIn(bob, invitation.slice(0, -5), 'Bob');
   await bob.sees(bob.page.getByRole('alert'), 'This link has expired or is incomplete.');
-  await signIn(bob, invitation, 'Bob');
+  // The link leaves the address at once. A lost reply does not use it up, and a reload does not forget it.
+  await bob.page.goto(invitation);
+  await loseReply(bob, () => bob.enter('Your name', 'Bob'));
+  expect(bob.page.url()).toBe(`${site}/`);
+  await bob.page.reload();
+  await bob.enter('Your name', 'Bob');
   await bob.page.getByLabel('Done: Order tea').check();
   await ann.page.getByLabel('Role: Bob').waitFor();
   await bob.hasStatus('Saved');
@@ -120,8 +143,8 @@ test.skipIf(!hasCaddy)('team: the operator invites the first user, who invites t
   const deviceLink = await bob.page.getByLabel('Sign-in link').inputValue();
   await Promise.all([ann.page.waitForEvent('load'), ann.page.goto(deviceLink)]);
   await ann.click('Sign in as Bob');
-  await ann.sees(ann.page.getByRole('alert'), 'Ann must sign out here first.');
-  await ann.page.goto(site);
+  await ann.sees(ann.page.getByRole('alert'), 'Sign out here first.');
+  await ann.click('Cancel');
   await ann.hasStatus('Saved');
   await Promise.all([ann.page.waitForEvent('load'), ann.click('Sign out')]);
 
@@ -134,17 +157,56 @@ test.skipIf(!hasCaddy)('team: the operator invites the first user, who invites t
   await ann.go('Kitchen');
   await eventually(async () => expect(await ann.tasks()).toMatchObject([{ title: 'Order tea', done: true }]));
 
-  // A user who was signed out everywhere returns with a new link, and has kept their unsent work.
+  // The next user of a browser finds no link in its history, and a used link does not work anywhere.
+  const cy = await TeamUser.at(site);
+  const ofCy = await linkFor('cy');
+  await cy.page.goto(ofCy);
+  await loseReply(cy, () => cy.enter('Your name', 'Cy'));
+  await signIn(cy, ofCy, 'Cy');
+  await cy.hasStatus('Saved');
+  await loseReply(cy, () => cy.enter('New team', 'Garden'));
+  await cy.click('Create team');
+  await cy.sees(cy.page.getByRole('heading'), 'Garden');
+  await cy.hasStatus('Saved');
+  expect(await cy.page.getByRole('link', { name: 'Garden' }).count()).toBe(1);
+  await Promise.all([cy.page.waitForEvent('load'), cy.click('Sign out')]);
+  const { entries } = await (await cy.page.context().newCDPSession(cy.page)).send('Page.getNavigationHistory');
+  expect(entries.filter(({ url }) => url.includes('sign-in'))).toEqual([]);
+  expect(await cy.page.evaluate(() => [localStorage.length, sessionStorage.length])).toEqual([0, 0]);
+  await signIn(cy, ofCy, 'Mallory');
+  await cy.sees(cy.page.getByRole('alert'), 'expired or was used');
+  await cy.page.goto(deviceLink);
+  await cy.click('Sign in as Bob');
+  await cy.sees(cy.page.getByRole('alert'), 'expired or was used');
+
+  // Both devices of a revoked user stop showing the team, also after a reload offline. The one without unsent work erases it.
   await bob.go('Kitchen');
-  await bob.page.getByLabel('New task').waitFor();
-  await hearsay('token', 'revoke-user', first.user);
-  await bob.page.getByRole('button', { name: 'Sign in again' }).waitFor();
+  await bob.hasStatus('Saved');
+  await bob.page.evaluate(async () => void (await navigator.serviceWorker.ready));
+  bob.line.cut();
   await bob.enter('New task', 'Buy cups');
   await bob.hasStatus('Offline, changes on this device');
-  const newLink = await linkFor(first.user);
-  await Promise.all([bob.page.waitForEvent('load'), bob.page.goto(newLink)]);
-  await bob.enter('Your name', 'Bob');
-  await bob.hasStatus('Saved');
-  expect(await hearsay('ls', '--space', `team:${team}`)).toContain('Buy cups');
-  expect([...ann.errors, ...bob.errors]).toEqual([]);
+  const hasTeam = ({ page }: TeamUser): Promise<boolean> =>
+    page.evaluate(async () => (await indexedDB.databases()).some(({ name }) => name?.includes('"team:')));
+  expect(await hasTeam(ann)).toBe(true);
+  await hearsay('token', 'revoke-user', first.user);
+  bob.line.mend();
+  for (const user of [ann, bob]) await user.sees(user.page.getByRole('heading'), 'Sign in again');
+  await eventually(async () => expect(await hasTeam(ann)).toBe(false));
+  bob.line.cut();
+  await bob.page.reload();
+  await bob.sees(bob.page.getByRole('alert'), 'only on this device');
+  expect(await bob.page.locator('body').textContent()).not.toMatch(/Kitchen|Order tea/);
+
+  // With a new link, the user has their teams again, and the unsent work is uploaded.
+  bob.line.mend();
+  for (const user of [bob, ann]) {
+    const newLink = await linkFor(first.user);
+    await Promise.all([user.page.waitForEvent('load'), user.page.goto(newLink)]);
+    await user.enter('Your name', 'Bob');
+    await user.go('Kitchen');
+    await user.page.getByLabel('Done: Buy cups').waitFor();
+    await user.hasStatus('Saved');
+  }
+  expect([...ann.errors, ...bob.errors, ...cy.errors]).toEqual([]);
 });

@@ -113,10 +113,19 @@ test.skipIf(command === undefined)('two users work in a team, until one is demot
   await enter(bob, 'New comment', 'Which <i>kind</i>?');
   await has(ann.locator('.task .title'), '1 comment');
   await hasStatus(ann, /^Saved$/);
+  // So does a half-typed comment, which is offered back meanwhile.
+  await bob.getByLabel('New comment').fill('Or perhaps');
   await click(ann, 'Delete task');
   await hasTasks(bob, []);
+  await bob.reload();
+  const unsent = bob.getByLabel('Unsent comment');
+  await has(unsent, 'Or perhaps');
+  await hasStatus(bob, /^Needs attention$/);
   await click(ann, 'Undo');
+  await unsent.waitFor({ state: 'detached' });
   await click(bob, 'Open: Order <b>tea</b>');
+  expect(await bob.getByLabel('New comment').inputValue()).toBe('Or perhaps');
+  await bob.getByLabel('New comment').fill('');
   expect(await download(bob, 'list.txt')).toBe('Assam');
   await has(bob.getByRole('region', { name: 'Comments' }), 'BobWhich <i>kind</i>?');
   expect(await bob.locator('main').evaluate((main) => main.scrollWidth - main.clientWidth)).toBe(0);
@@ -299,6 +308,8 @@ test.skipIf(command === undefined)('two users work in a team, until one is demot
   expect(await download(bob, 'Download milk.txt')).toBe('Oat');
   await notSaved.getByText('Download green.txt').waitFor();
   await has(bob.getByRole('navigation', { name: 'My teams' }), 'Create a team');
+  await go(bob, 'Inbox');
+  await bob.getByText('Tasks that are assigned to you appear here.').waitFor();
   await go(ann, 'Tasks');
   await hasTasks(ann, ['Order <b>tea</b>']);
 
@@ -335,8 +346,10 @@ test.skipIf(command === undefined)('two users work in a team, until one is demot
   await go(bob, 'My tasks');
   const mine = bob.getByRole('list', { name: 'My tasks' });
   await has(mine, /^MowGardenOrder <b>tea<\/b>Kitchen2 comments$/);
-  await bob.getByLabel('Done: Order').uncheck();
+  // The first click moves the other task under the pointer.
+  await bob.getByLabel('Done: Order').dblclick({ delay: 100 });
   await has(mine, /^Order.*MowGarden$/);
+  expect(await mine.getByRole('checkbox', { checked: true }).count()).toBe(0);
 
   await go(bob, /Teams and inbox/);
   await go(bob, 'Inbox 2');

@@ -124,11 +124,12 @@ async function verdictOf(space: Space, write: PromiseLike<unknown>): Promise<str
   return action?.reason ?? 'ok';
 }
 
+/** Returns the ids of the tasks. */
 async function inboxOf(user: string, index = 0): Promise<unknown[]> {
-  const titles = [];
+  const ids = [];
   for await (const { value } of as(user, index).space(`user:${user}`).keys('notifications/', { hasValues: true }))
-    titles.push((value as { title: string }).title);
-  return titles.toSorted();
+    ids.push((value as { task: string }).task);
+  return ids.toSorted();
 }
 
 test('nobody reads a team or a user that is not theirs, or writes a role', async () => {
@@ -194,6 +195,20 @@ test('an invitation admits one user, unless it is revoked, has expired or has lo
   const outcomes = await Promise.all(['a', 'b', 'c'].map((user, index) => accept(user, team, shared, index)));
   expect(outcomes.filter((outcome) => outcome === 'ok').length).toBeLessThanOrEqual(1);
   expect(await accept('d', team, shared)).toBe('NotPermitted');
+});
+
+test('a call that is repeated after a lost reply has the same result, and no second effect', async () => {
+  const twice = async (user: string, name: string, input: Record<string, string>): Promise<string> => {
+    const call = { ...input, attempt: crypto.randomUUID() };
+    const result = await as(user).call<string>(name, call);
+    expect(await as(user, 1).call(name, call), name).toBe(result);
+    return result;
+  };
+  const team = await twice('owner', 'createTeam', { teamName: 'Shed', name: 'Owner' });
+  const secret = await twice('owner', 'invite', { team, role: 'editor' });
+  await twice('eve', 'join', { team, secret, name: 'Eve' });
+  await twice('owner', 'remove', { team, member: 'eve' });
+  expect(await accept('eve', team, secret)).toBe('NotPermitted');
 });
 
 test('each role writes only what it may', async () => {
@@ -292,14 +307,14 @@ test('an assignee gets one notification for a task, also after edits and a faile
 test('after the member that runs the job is killed, users are invited, notified once and removed', async () => {
   const team = await teamWith({ dia: 'editor' });
   const rows = collection(await device('owner', `team:${team}`), tasks);
-  await rows.insert({ id: 'a', title: 'Salt', author: 'owner', assignee: 'dia' });
+  await rows.insert({ id: 'Salt', title: 'Salt', author: 'owner', assignee: 'dia' });
   // While only the killed member has the inbox row, the request is rightly repeated.
   for (const index of nodes.keys()) await eventually(async () => expect(await inboxOf('dia', index)).toEqual(['Salt']));
   const [killed] = nodes.splice(nodes.indexOf(worker!), 1);
   await killed!.stop('SIGKILL');
   expect(await accept('cem', team, await invite(team, 'editor'))).toBe('ok');
-  await rows.update('a', { done: true });
-  await rows.insert({ id: 'b', title: 'Jam', author: 'owner', assignee: 'cem' });
+  await rows.update('Salt', { done: true });
+  await rows.insert({ id: 'Jam', title: 'Jam', author: 'owner', assignee: 'cem' });
   await eventually(async () => expect(await inboxOf('cem')).toEqual(['Jam']));
   expect(posts.map(({ title }) => title).filter((title) => /Salt|Jam/.test(title))).toEqual(['Salt', 'Jam']);
 
