@@ -3,6 +3,7 @@
  * there may be thousands.
  */
 import { addToGroup } from '../../../crdts/ordered/groups.ts';
+import type { OutboxEntry } from '../../api/access/features.ts';
 import { describeWithheld, type WithheldWrite, withheldWrites } from '../accounts/withheld.ts';
 import { refusedActions } from '../accounts/refused.ts';
 import { localCollection } from '../collections/collection.ts';
@@ -68,17 +69,16 @@ export function withheldItems(place: Place, texts: NoticeTexts): Item[] {
 }
 
 /** The page goes on trying to upload these, so there is no action for that. */
-export async function fileItems(place: Place, texts: NoticeTexts): Promise<Item[]> {
-  const source = sourceOf(place);
+export function fileItems(place: Place, uploads: readonly OutboxEntry[], texts: NoticeTexts): Item[] {
+  if (uploads.length === 0) return [];
   const isLost = (place.status().local?.state ?? 'held') !== 'held';
-  const uploads = (await source.shared.files?.outbox?.read()) ?? [];
-  const { listedFiles } = attentionOf(source);
+  const { listedFiles } = attentionOf(sourceOf(place));
   return uploads
     .filter((upload) => isWithheld(upload, isLost) && !listedFiles.has(upload.description.file))
     .map(({ key, description: { file, name }, error }) => ({
       id: `file ${file}`,
       describe: () => ({
-        message: `${fill(texts.file, { name })} ${error?.code === 'WriteRefused' ? error.message : texts.withheld}`,
+        message: `${fill(texts.file, { name })} ${isLost || error?.code === 'NotPermitted' ? texts.withheld : error?.message}`,
         text: '',
         actions: [downloadOf(place, key, file, texts.download)],
       }),

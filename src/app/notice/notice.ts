@@ -1,9 +1,10 @@
 /**
- * Decides when a page shows the notice of unsaved work. A page loads only this file and lost-texts.ts until there is such work.
+ * Decides when a page shows the notice of unsaved work. A page loads the last three parts only when there is such work.
  *
  *     lost-texts.ts   finds the texts that lose to a concurrent edit
+ *     outbox.ts       follows the files that wait for their upload
  *     places.ts       keeps the spaces with unsaved work open
- *     items.ts        turns their work into sentences and actions
+ *     items.ts        turns their work into sentences and actions (work.ts)
  *     panel.ts        the elements
  */
 import type { Store } from '../../api/store/store.ts';
@@ -12,9 +13,9 @@ import { collectionsInUse, onCollectionsInUse } from '../collections/in-use.ts';
 import { isWithheld } from '../files/withheld.ts';
 import { attentionOf } from '../live/attention.ts';
 import { type Hub, hubOf } from '../live/hub.ts';
-import type { Source } from '../live/source.ts';
 import { liveStatus } from '../live/status.ts';
 import { LostTexts } from './lost-texts.ts';
+import { followOutbox } from './outbox.ts';
 import type { NoticeTexts } from './texts.ts';
 
 export interface NoticeOptions {
@@ -83,7 +84,11 @@ function start(store: Store, root: Hub, { texts }: NoticeOptions): () => void {
 
   const stops = [
     onCollectionsInUse(followSpaces),
-    followWithheldFiles(root.source, (has) => ((hasFiles = has), count())),
+    // The status counts the files of the default space only in a page that uses `device`, whose code is large.
+    followOutbox(root.source, (uploads) => {
+      hasFiles = uploads.some((upload) => isWithheld(upload, false));
+      count();
+    }),
     liveStatus(store).subscribe(({ needsAttention }) => {
       if (needsAttention) return void (close ??= openPanel(store, lost, texts));
       close?.();
@@ -113,25 +118,5 @@ function openPanel(store: Store, lost: ReadonlyMap<Hub, LostTexts>, texts: Notic
   return () => {
     isClosed = true;
     close?.();
-  };
-}
-
-/** The status counts the files of the default space only in a page that uses `device`, whose code is large. */
-function followWithheldFiles({ shared }: Source, report: (hasFiles: boolean) => void): () => void {
-  const outbox = shared.files?.outbox;
-  if (outbox === undefined) return () => {};
-  const channel = new BroadcastChannel(outbox.channel);
-  let readCount = 0;
-  const read = async (): Promise<void> => {
-    const number = ++readCount;
-    // The store reports a storage that is away.
-    const uploads = await outbox.read().catch(() => undefined);
-    if (uploads !== undefined && number === readCount) report(uploads.some((upload) => isWithheld(upload, false)));
-  };
-  channel.onmessage = () => void read();
-  void read();
-  return () => {
-    readCount++;
-    channel.close();
   };
 }

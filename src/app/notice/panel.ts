@@ -24,31 +24,30 @@ export function showPanel(store: Store, lost: ReadonlyMap<Hub, LostTexts>, given
   const texts = { ...TEXTS, ...given };
   const places = new Places(store);
   const panel = new Panel(texts);
-  let timer: ReturnType<typeof setTimeout> | undefined;
-  let isClosed = false;
   let seen = new Set<string>();
 
-  async function refresh(): Promise<void> {
-    const all = places.all;
-    const files = await Promise.all(all.map((place) => fileItems(place, texts).catch(() => [])));
-    if (isClosed) return;
-    timer = setTimeout(() => void refresh(), REFRESH_MS);
+  function refresh(): void {
     const items = new Map<string, Item>();
-    const add = (space: object, list: () => Item[]): void => {
-      const name = sourceOf(space).shared.files?.space ?? '';
-      for (const item of unlessFailed(list) ?? []) items.set(`${name}\n${item.id}`, item);
-    };
-    for (const [at, place] of all.entries())
-      add(place, () => [...refusedItems(place, texts), ...withheldItems(place, texts), ...files[at]!]);
+    const add = (space: object, list: () => Item[]): void =>
+      unlessFailed(() => {
+        const name = sourceOf(space).shared.files?.space ?? '';
+        for (const item of list()) items.set(`${name}\n${item.id}`, item);
+      });
+    for (const [place, uploads] of unlessFailed(() => places.read()) ?? [])
+      add(place, () => [
+        ...refusedItems(place, texts),
+        ...withheldItems(place, texts),
+        ...fileItems(place, uploads, texts),
+      ]);
     for (const [hub, each] of lost) add(hub.source.store, () => lostItems(each, texts));
     panel.show(new Map([...items].filter(([id]) => seen.has(id))));
     seen = new Set(items.keys());
   }
 
-  void refresh();
+  const timer = setInterval(refresh, REFRESH_MS);
+  refresh();
   return () => {
-    isClosed = true;
-    clearTimeout(timer);
+    clearInterval(timer);
     places.end();
     panel.show(new Map());
   };
@@ -151,7 +150,7 @@ class ItemView {
   readonly #buttons = element('div', 'actions');
   readonly #result = element('div', 'result', { 'aria-live': 'polite' });
   #actions: readonly Action[] = [];
-  /** It stays set until the refresh after an action, so that a second press cannot repeat it. */
+  /** It is `done` until the refresh after an action, so that a second press cannot repeat that. */
   #state: 'ready' | 'busy' | 'done' = 'ready';
 
   constructor(texts: NoticeTexts) {
@@ -170,7 +169,7 @@ class ItemView {
     const before = this.#actions;
     this.#actions = [
       ...actions,
-      ...(text === '' ? [] : [{ label: this.#texts.copy, run: () => this.#copy(text) }]),
+      ...(text === '' ? [] : [{ label: this.#texts.copy, run: () => this.#copy(text), isHarmless: true }]),
       { label: this.#texts.dismiss, run: item.dismiss },
     ];
     if (before.length === this.#actions.length && before.every(({ label }, at) => label === this.#actions[at]!.label))
@@ -179,13 +178,13 @@ class ItemView {
   }
 
   async #run(at: number): Promise<void> {
-    const { label, run } = this.#actions[at]!;
+    const { run, isHarmless } = this.#actions[at]!;
     if (this.#state !== 'ready') return;
     this.#state = 'busy';
     setText(this.#result, '');
     try {
       await run();
-      this.#state = label === this.#texts.copy || label.startsWith(this.#texts.download) ? 'ready' : 'done';
+      this.#state = isHarmless ? 'ready' : 'done';
     } catch (error) {
       setText(this.#result, error instanceof Error ? error.message : String(error));
       this.#state = 'ready';

@@ -1,8 +1,11 @@
 /** The store, and those of its spaces that have refused or withheld work. It opens them, so that closed and lost ones show too. */
 import type { Space } from '../../api/store/space/space-api.ts';
 import type { Store } from '../../api/store/store.ts';
+import type { OutboxEntry } from '../../api/access/features.ts';
 import { OpenSpaces } from '../binding/open-spaces.ts';
 import { liveStatus } from '../live/status.ts';
+import { sourceOf } from '../live/source.ts';
+import { followOutbox } from './outbox.ts';
 
 export type Place = Store | Space;
 
@@ -13,6 +16,7 @@ export class Places {
   readonly #store: Store;
   readonly #spaces: OpenSpaces;
   readonly #stop: () => void;
+  readonly #outboxes = new Map<Place, { uploads: readonly OutboxEntry[]; readonly stop: () => void }>();
   #release = (): void => {};
   /** Only the result of the latest listing applies. */
   #listCount = 0;
@@ -30,9 +34,23 @@ export class Places {
     });
   }
 
-  get all(): Place[] {
+  /** Returns each place with the files in its outbox. Those of a new place are empty until they are read. */
+  read(): [Place, readonly OutboxEntry[]][] {
     const outcomes = [...this.#spaces.outcomes.get().values()];
-    return [this.#store, ...outcomes.flatMap((outcome) => ('space' in outcome ? outcome.space : []))];
+    this.#followOutboxes([this.#store, ...outcomes.flatMap((outcome) => ('space' in outcome ? outcome.space : []))]);
+    return Array.from(this.#outboxes, ([place, { uploads }]) => [place, uploads]);
+  }
+
+  #followOutboxes(places: readonly Place[]): void {
+    for (const [place, { stop }] of this.#outboxes) {
+      if (places.includes(place)) continue;
+      stop();
+      this.#outboxes.delete(place);
+    }
+    for (const place of places.filter((each) => !this.#outboxes.has(each))) {
+      const stop = followOutbox(sourceOf(place), (uploads) => (this.#outboxes.get(place)!.uploads = uploads));
+      this.#outboxes.set(place, { uploads: [], stop });
+    }
   }
 
   async #list(): Promise<void> {
@@ -49,5 +67,6 @@ export class Places {
     this.#listCount++;
     this.#stop();
     this.#release();
+    this.#followOutboxes([]);
   }
 }

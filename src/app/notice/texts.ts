@@ -11,8 +11,10 @@ export interface NoticeTexts {
   readonly file: string;
   /** Somebody's concurrent edit has beaten the user's text. */
   readonly replaced: string;
-  /** These two are reasons. A rule gives its own. */
+  /** These three are reasons. A rule gives its own. */
   readonly deleted: string;
+  /** `{name}` is the row that the work belongs to. */
+  readonly parentDeleted: string;
   readonly withheld: string;
   /** The page has not loaded the library that reads the document, or a limit has dropped a part of the work. */
   readonly incomplete: string;
@@ -36,7 +38,8 @@ export const TEXTS: NoticeTexts = {
   several: 'Your changes to “{name}” and {count} more were not saved.',
   file: 'The file “{name}” was not saved.',
   replaced: 'Somebody edited “{name}” at the same time, and their text replaced yours.',
-  deleted: '“{name}” was deleted meanwhile.',
+  deleted: 'It was deleted meanwhile.',
+  parentDeleted: '“{name}” was deleted meanwhile.',
   withheld: 'You no longer have access.',
   incomplete: 'Not all of it can be shown here.',
   more: 'And {count} more.',

@@ -35,6 +35,8 @@ export interface Description {
 export interface Action {
   readonly label: string;
   readonly run: () => unknown;
+  /** It changes nothing, so the item stays as it is. */
+  readonly isHarmless?: boolean;
 }
 
 /** A row of a collection that the page uses. */
@@ -61,9 +63,12 @@ export function describeWork(work: Work, texts: NoticeTexts): Description {
   const deleted = subjects.flatMap((each) => deletedRootOf(work, keyOf(each)) ?? []);
   const passages = documents.map(({ key, kind }) => (kind === 'edit' ? passagesOf(work, key) : []));
   const isIncomplete = work.missingCount > 0 || (documents.length > 0 && recoveries.size === 0);
+  const [root] = deleted;
+  const isItself =
+    files.length === 0 && subjects.every((each) => keyOf(each) === `${root?.definition.name}/${root?.id}`);
   const sentences = [
     sentenceOf(work, texts),
-    deleted[0] === undefined ? reason : fill(texts.deleted, { name: nameOf(place, deleted[0]) }),
+    root === undefined ? reason : fill(isItself ? texts.deleted : texts.parentDeleted, { name: nameOf(place, root) }),
     ...(isIncomplete ? [texts.incomplete] : []),
   ];
 
@@ -207,6 +212,7 @@ async function retry({ place, definitions, rows, documents, erased, dismiss }: W
 
 export const downloadOf = (place: Place, key: string, file: string, label: string): Action => ({
   label,
+  isHarmless: true,
   async run() {
     const contents = await (await import('../files/files.ts')).filesOf(place).get(key, { file });
     if (contents === undefined) return;

@@ -72,7 +72,7 @@ export function testTodoApp(framework: string, phoneAt: PhoneAt): void {
     await hasStatus(one, /^Synced$/);
     line.mend();
     const notice = two.getByRole('region', { name: 'Not saved (1)' });
-    await notice.getByRole('alert').getByText('“Oat milk” was deleted').waitFor();
+    await notice.getByRole('alert').getByText('“Oat milk” was not saved. It was deleted').waitFor();
     await hasStatus(two, /^Needs attention$/);
     await lists(two, []);
     await fitsScreen(two);

@@ -116,7 +116,7 @@ describe.skipIf(findBrowser() === undefined)('the notice', () => {
     await page.evaluate(() => app.type('notes/a/body', 'Boil water.'));
     await rows.delete('a');
     proxy.mend();
-    await says(page, ['Your change to “Tea” was not saved. “Tea” was deleted meanwhile.', 'Boil water.']);
+    await says(page, ['Your change to “Tea” was not saved. It was deleted meanwhile.', 'Boil water.']);
     await press(noticeOf(page), 'Restore');
     await isClear(page);
     expect(await page.evaluate(() => app.type('notes/a/body', ''))).toBe('Boil water.');
