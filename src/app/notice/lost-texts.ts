@@ -23,10 +23,10 @@ import type { Column, Definition } from '../collections/schema/definition.ts';
 import type { Hub } from '../live/hub.ts';
 import type { LiveValue } from '../live/live.ts';
 
-export type LostText = LocalItems['lost'];
+type LostText = LocalItems['lost'];
 
 /** The field that a text was entered in. */
-export interface Field {
+interface Field {
   readonly definition: Definition;
   readonly id: string;
   readonly column: Column;

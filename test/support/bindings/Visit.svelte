@@ -5,7 +5,8 @@ import Form from './Form.svelte';
 import List from './List.svelte';
 
 const { page, openStore } = $props();
-provideStore(() => openStore());
+// svelte-ignore state_referenced_locally
+provideStore(() => openStore(), { notice: page.notice });
 const space = provideSpace(() => page.space);
 </script>
 

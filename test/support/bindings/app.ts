@@ -16,6 +16,8 @@ export interface State {
   readonly floor: number;
   /** Shows the form of forms.test.ts in place of the list. */
   readonly isForm?: boolean;
+  /** The provider's option. */
+  readonly notice?: boolean;
   /** With these, the list renders before the store is open. */
   readonly serverRows?: readonly Task[] | undefined;
 }

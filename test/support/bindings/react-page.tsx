@@ -67,7 +67,12 @@ install((target, state, openStore) => {
     root.render(
       <StrictMode>
         <Boundary>
-          <hooks.StoreProvider key={state.visit} store={() => openStore()} rendersEarly={rendersEarly}>
+          <hooks.StoreProvider
+            key={state.visit}
+            store={() => openStore()}
+            notice={state.notice}
+            rendersEarly={rendersEarly}
+          >
             <hooks.SpaceProvider name={state.space} rendersEarly={rendersEarly}>
               {state.isForm ? <Form /> : <List {...state} />}
             </hooks.SpaceProvider>

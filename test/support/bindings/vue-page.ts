@@ -57,8 +57,10 @@ install((target, first, openStore) => {
       return () => {
         if (error.value) return h('p', { id: 'error' }, error.value.message);
         const rendersEarly = state.serverRows !== undefined;
-        return h(hooks.StoreProvider, { key: state.visit, store: () => openStore(), rendersEarly }, () =>
-          h(hooks.SpaceProvider, { name: state.space, rendersEarly }, () => h(state.isForm ? Form : List)),
+        return h(
+          hooks.StoreProvider,
+          { key: state.visit, store: () => openStore(), notice: state.notice ?? true, rendersEarly },
+          () => h(hooks.SpaceProvider, { name: state.space, rendersEarly }, () => h(state.isForm ? Form : List)),
         );
       };
     }),

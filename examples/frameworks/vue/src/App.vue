@@ -17,7 +17,7 @@ const filter = ref<Filter>('All');
 const ids = useQueryIds(todos, () => ({ where: FILTERS[filter.value] }));
 const doneIds = useQueryIds(todos, { where: { done: true } });
 const newTitle = ref('');
-watch(useTemplateRef('rows'), (rows, _, onEnd) => rows && onEnd(attachGestures(rows, list.move)));
+watch(useTemplateRef<HTMLElement>('rows'), (rows, _, onEnd) => rows && onEnd(attachGestures(rows, list.move)));
 
 function add() {
   const title = newTitle.value.trim();

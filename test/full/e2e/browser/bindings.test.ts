@@ -88,6 +88,24 @@ describe.skipIf(findBrowser() === undefined).each(['react-page.tsx', 'vue-page.t
     await shows(page, { state: 'caught up', saved: 'true', unsent: 'false' });
   });
 
+  test('the provider shows a text that has lost in a space, unless its notice is off', async () => {
+    const { page, proxy, home } = await started();
+    proxy.cut();
+    await page.fill('#title', 'Green tea');
+    await shows(page, { state: 'offline', unsent: 'true' });
+    await home.update('a', { title: 'Black tea' });
+    proxy.mend();
+    const notice = page.getByRole('region', { name: 'Not saved (1)' });
+    await notice.getByText('Green tea').waitFor();
+    await shows(page, { unsent: 'false', saved: 'false' });
+    await set(page, { visit: 2, notice: false });
+    await notice.waitFor({ state: 'detached' });
+    await shows(page, { saved: 'true' });
+    await set(page, { visit: 3, notice: true });
+    await notice.getByRole('button', { name: 'Dismiss' }).click();
+    await shows(page, { row: 'Black tea', saved: 'true' });
+  });
+
   test('another space gets new components, and the store opens once and closes on unmount', async () => {
     const { page, home } = await started();
     await page.fill('#title', '');
