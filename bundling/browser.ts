@@ -57,6 +57,7 @@ export default defineConfig({
   resolve: {
     alias: {
       '../../platform/telemetry/meter.ts': pathOf('src/browser/platform/meter.ts'),
+      '../../../platform/system/target.ts': pathOf('src/browser/platform/target.ts'),
     },
     // The packages may be links to a directory elsewhere.
     symlinks: false,

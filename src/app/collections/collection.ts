@@ -49,6 +49,7 @@ import type { Page } from './queries/page-cursor.ts';
 import { keepTitles, type Parts, partsOf } from './parts.ts';
 import { KeptRows } from './queries/edited-rows.ts';
 import { LiveQuery, type Query, Sorted, type SortedRows } from './queries/query.ts';
+import { checkHasArrived, checkIsEditable, recordsToEdit, replacingHidden } from './writing/missing-rows.ts';
 import { deleteRow } from './writing/row-delete.ts';
 import { keyOfQuery } from './queries/query-key.ts';
 import {
@@ -384,7 +385,8 @@ export class Collection<F extends Fields> extends Opaque {
    * Changes the given fields and leaves the others alone. A value that equals the shown one writes nothing, and any
    * other is an input of the field's validator. A counter takes `{ add }` and a set `{ add, remove }`; a
    * number or an array is applied as the difference from the current value. Undefined resets a field to its default.
-   * Does nothing if there is no such row. Throws `InvalidRow`, and the errors of any write.
+   * `{ ...row, title }` writes only what differs from `row`. An update of a deleted row is kept, and listed as unsaved.
+   * Throws `NotFound` for any other missing row, `InvalidRow`, and the errors of any write.
    *
    * A stock takes only `{ add }` or `{ take }`. A take may ask other replicas, and fails like that of a stock's handle:
    * with `SoldOut` also if there is no such row. Nothing is written then.
@@ -392,7 +394,8 @@ export class Collection<F extends Fields> extends Opaque {
   readonly update = (id: string, changes: Patch<F>, ...rest: []): Write => {
     refuseWriteOptions(rest.at(0));
     const target = this.targetOf(id);
-    return this.#update(target, changes, updateEdits(this.definition, target, changes));
+    const changed = this.#table.origins.changesIn(id, changes, () => this.#table.staleRow(id));
+    return this.#update(target, changes, updateEdits(this.definition, target, changed));
   };
 
   /**
@@ -411,22 +414,24 @@ export class Collection<F extends Fields> extends Opaque {
     return result;
   };
 
-  /** Moves a row in the manual order. Does nothing if there is no such row. Throws `ItemUnknown`, `InvalidOption`. */
+  /** Moves a row in the manual order. Does nothing to a deleted row. Throws `NotFound` like `delete`, `ItemUnknown`, `InvalidOption`. */
   readonly move = (id: string, placement: Placement): Write => {
     refuseWriteOptions(placement);
     const after = afterIn(placement);
     this.#readable.titles.keep(id);
+    checkHasArrived(this.#table, id);
     return this.#edit(id, after === id || !this.#table.exists(id) ? [] : this.#place(id, after));
   };
 
   /**
    * Deletes a row with its cascading children and their declared documents and files, and clears the other references to them. It
-   * hides only what this store has, and `restore` brings that back until the retention ends. Does nothing if there is no such row.
-   * Throws the errors of any write.
+   * hides only what this store has, and `restore` brings that back until the retention ends. Does nothing if the row is gone.
+   * Throws `NotFound` if it may not have arrived yet, and the errors of any write.
    */
   readonly delete = (id: string, ...rest: []): Write => {
     refuseWriteOptions(rest.at(0));
     if (!this.#readable.table.canHave(id)) return this.#host.write([]);
+    checkHasArrived(this.#table, id);
     this.#parts.titles.keep(id);
     return deleteRow(this.#host, this.#parts, id);
   };
@@ -460,27 +465,28 @@ export class Collection<F extends Fields> extends Opaque {
     // A row that the table has not read was never shown, and the table would never forget its readings.
     const readings = table.hasRead(id) ? table.readings : new Readings();
     const map = table.pathOf(id);
-    return {
-      id,
-      map,
-      stored: withCleared(storedIn(table.hub.source), this.definition, map, table.isMissing),
-      readings,
-    };
+    const stored = withCleared(storedIn(recordsToEdit(table, id)), this.definition, map, table.isMissing);
+    return { id, map, stored, readings };
   }
 
   #update(target: Target, given: object, fields: readonly FieldEdit[]): Write {
     const { id, map } = target;
     checkEdits(this.#parts, 'update', id, fields);
     keepTitles(this.#parts, id, fields);
-    const edits = fields.filter(isRecordEdit).map((edit) => editOf(map, edit));
+    const edits = replacingHidden(
+      this.#table,
+      id,
+      fields.filter(isRecordEdit).map((edit) => editOf(map, edit)),
+    );
     const stocks = fields.filter(isStockEdit);
+    if (!stocks.some(({ op }) => op === 'take')) checkIsEditable(this.#table, id);
     if (stocks.length === 0) {
       this.#noteSkipped(target, given, edits);
       return this.#parts.moves.around(id, edits, () => this.#edit(id, edits));
     }
     const compose = (): void => {
       this.#noteSkipped(target, given, edits);
-      if (!this.#table.exists(id)) return refuseTakes(this.definition.name, id, stocks);
+      if (!this.#table.exists(id)) refuseTakes(this.definition.name, id, stocks);
       this.#changeStocks(map, stocks);
       const flagged = editsOfUpdate(map, edits, stocks);
       if (flagged.length > 0) void this.#host.write(flagged);
@@ -504,7 +510,7 @@ export class Collection<F extends Fields> extends Opaque {
   }
 
   #edit(id: string, edits: readonly Edit[]): Write {
-    if (edits.length === 0 || !this.#table.exists(id)) return this.#host.write([]);
+    if (edits.length === 0) return this.#host.write([]);
     return this.#host.write(editsOfUpdate(this.#table.pathOf(id), edits));
   }
 

@@ -16,8 +16,9 @@ import type { Write } from '../../runtime/node/write.ts';
 import type { AppStore } from '../../api/store/app-store.ts';
 import { localCollection } from './collection.ts';
 import type { Definition } from './schema/definition.ts';
-import { keyOf, type Parts } from './schema/equality.ts';
+import { type Parts } from './schema/equality.ts';
 import { type Fields, type Input, type Patch, type Row, schemaOf } from './schema/fields.ts';
+import { without } from './reading/origins.ts';
 import { OptimisticRows } from './optimistic-rows.ts';
 import type { Validator, ValidationResult } from './schema/validator.ts';
 import { accessOf } from '../../api/access/contract.ts';
@@ -134,7 +135,10 @@ function apply({ type, key, original, modified, changes }: Mutation, { store, de
     if (column.type === 'register') return inputOf(after);
     if (type === 'insert') return column.type === 'set' ? (after as unknown[]).map(inputOf) : after;
     // The store may have additions that TanStack DB did not show yet. Writing only the difference keeps those.
-    if (column.type === 'set') return { add: without(after, before).map(inputOf), remove: without(before, after) };
+    if (column.type === 'set') {
+      const [old, next] = [before as unknown[], after as unknown[]];
+      return { add: without(next, old).map(inputOf), remove: without(old, next) };
+    }
     const add = (after as number) - (before as number);
     return column.type === 'stock' && add < 0 ? { take: -add } : { add };
   };
@@ -143,9 +147,4 @@ function apply({ type, key, original, modified, changes }: Mutation, { store, de
   const names = Object.keys(type === 'insert' ? modified : changes).filter(isOwn);
   const values = Object.fromEntries(names.map((name) => [name, valueOf(name)]));
   return type === 'insert' ? rows.insert(values as Input<Fields>) : rows.update(id, values as Patch<Fields>);
-}
-
-function without(all: unknown, some: unknown): unknown[] {
-  const keys = new Set((some as unknown[]).map((element) => keyOf(element)));
-  return (all as unknown[]).filter((element) => !keys.has(keyOf(element)));
 }

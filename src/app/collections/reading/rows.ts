@@ -17,6 +17,7 @@ import { share } from '../../live/sharing.ts';
 import type { Column, Shape } from '../schema/column.ts';
 import { keyOf } from '../schema/equality.ts';
 import { fieldsIn, type FieldValues } from './field-values.ts';
+import type { Origins } from './origins.ts';
 import type { Readings } from './readings.ts';
 import { describe, isValid, type Issue, validate } from '../schema/validation.ts';
 import { outputIn } from '../schema/row-defaults.ts';
@@ -105,13 +106,20 @@ export class RowReader {
    * Decodes `records`, which are all those of a map. Returns `previous` itself if the result equals it, undefined if
    * there is nothing, and 'leftovers' for the remains of an edit that met a delete, and of a purge.
    */
-  read(id: string, records: RowRecords, previous: StoredRow | undefined): StoredRow | 'leftovers' | undefined {
+  read(
+    id: string,
+    records: RowRecords,
+    previous: StoredRow | undefined,
+    origins?: Origins,
+  ): StoredRow | 'leftovers' | undefined {
     try {
       const next = readStored(records.map, () => {
         const fields = fieldsIn(records, Date.now());
         return fields && this.decode(id, fields);
       });
-      return typeof next === 'object' ? shared(previous, next) : next;
+      if (typeof next !== 'object') return next;
+      if (next.row !== undefined) origins?.mark(next.row);
+      return shared(previous, next);
     } catch (error) {
       const problem = { id, issues: [{ field: '', message: (error as Error).message }], stored: {} };
       return share(previous, { id, row: undefined, problem, position: '' });

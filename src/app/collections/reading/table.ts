@@ -14,6 +14,7 @@ import type { Follow } from '../../live/live.ts';
 import type { Definition } from '../schema/definition.ts';
 import { Leftovers } from '../writing/leftovers.ts';
 import { parentsOf } from '../relations/parents.ts';
+import { Origins } from './origins.ts';
 import { Readings } from './readings.ts';
 import { canHave, mapOf, missingFor } from '../relations/relations.ts';
 import { rowAt, rowsUnder } from './row-records.ts';
@@ -35,6 +36,7 @@ export class Table {
   /** Set once a problem was logged, or the app has asked for the problems itself. */
   isQuiet = false;
   readonly readings = new Readings();
+  readonly origins: Origins;
   readonly prefix: Path;
   readonly isMissing: IsMissing;
   readonly isInTrash: IsMissing;
@@ -49,10 +51,12 @@ export class Table {
   #isPinned = false;
   /** None of these is in `#rows`. */
   readonly #lent = new Map<string, WeakRef<StoredRow>>();
+  /** The version that was read last, for each row that has been decoded again without being asked for. */
+  readonly #lastRead = new Map<string, AnyRow>();
   readonly #collected = new FinalizationRegistry<string>((id) => {
     if (this.#lent.get(id)?.deref() !== undefined) return;
     this.#lent.delete(id);
-    if (!this.#rows.has(id)) this.readings.forget(id);
+    if (!this.#rows.has(id)) this.#forget(id);
   });
   #retainCount = 0;
   #release = (): void => {};
@@ -60,6 +64,7 @@ export class Table {
   constructor(hub: Hub, definition: Definition) {
     this.hub = hub;
     this.definition = definition;
+    this.origins = new Origins(definition);
     this.prefix = keysPrefix(`${definition.name}/`);
     this.#records = { entries: (path) => hub.source.entries(path), nowMs: () => Date.now() };
     this.#cursor = new Cursor(hub, this.prefix);
@@ -97,12 +102,14 @@ export class Table {
 
   get(id: string): StoredRow | undefined {
     this.#cursor.pull(this.#apply);
+    this.#noteRead(id);
     return this.#rows.get(id) ?? (this.#isWhole || !isId(id) ? undefined : this.#refresh(id));
   }
 
   /** Like `get`, but the table does not keep the row. */
   lend(id: string): StoredRow | undefined {
     this.#cursor.pull(this.#apply);
+    this.#noteRead(id);
     return this.#known(id) ?? (this.#isWhole || !isId(id) ? undefined : this.#refreshLent(id));
   }
 
@@ -113,7 +120,28 @@ export class Table {
   /** Like `get`, but inside a batch it decodes only this row, not all that the batch has changed. */
   current(id: string): StoredRow | undefined {
     if (!isId(id)) return undefined;
-    return this.hub.source.isWriting ? this.#read(id, this.#known(id)) : this.get(id);
+    if (!this.hub.source.isWriting) return this.get(id);
+    const [known, stored] = [this.#known(id), this.#read(id, this.#known(id))];
+    this.#noteRead(id);
+    if (known !== undefined && stored !== known && stored?.row !== undefined) this.#lastRead.set(id, stored.row);
+    return stored;
+  }
+
+  /** Returns the version of a row that was read last, if it has changed since. That does not count as a read. */
+  staleRow(id: string): AnyRow | undefined {
+    const known = this.#known(id);
+    const row = this.#lastRead.get(id) ?? known?.row;
+    return row === undefined || row === this.#read(id, known)?.row ? undefined : row;
+  }
+
+  #noteRead(id: string): void {
+    this.#lastRead.delete(id);
+    this.origins.noteRead(id);
+  }
+
+  #forget(id: string): void {
+    this.#lastRead.delete(id);
+    this.readings.forget(id);
   }
 
   /** Returns true if the table holds the row, or may have shown it in the running batch. */
@@ -135,6 +163,7 @@ export class Table {
   allForNow(): ReadonlyMap<string, StoredRow> {
     this.#cursor.pull(this.#apply);
     if (!this.#isWhole) this.#load();
+    for (const id of this.#lastRead.keys()) this.#noteRead(id);
     return this.#rows;
   }
 
@@ -166,8 +195,10 @@ export class Table {
   readonly #apply = (paths: ReadonlySet<Path> | null): void => {
     if (paths === null && this.#isWhole) return this.#load();
     for (const id of paths === null ? [...this.#rows.keys(), ...this.#lent.keys()] : this.#idsOf(paths)) {
+      const known = this.#known(id);
+      if (known?.row !== undefined && !this.#lastRead.has(id)) this.#lastRead.set(id, known.row);
       if (this.#isWhole || this.#rows.has(id)) this.#refresh(id);
-      else if (this.#known(id) !== undefined) this.#refreshLent(id);
+      else if (known !== undefined) this.#refreshLent(id);
     }
   };
 
@@ -205,15 +236,15 @@ export class Table {
       const row = id === undefined ? undefined : this.#decode(id, records, this.#known(id));
       if (row !== undefined) rows.set(row.id, row);
     }
-    for (const id of this.#rows.keys()) if (!rows.has(id)) this.readings.forget(id);
+    for (const id of this.#rows.keys()) if (!rows.has(id)) this.#forget(id);
     this.#rows = rows;
     this.#lent.clear();
     this.#isWhole = true;
   }
 
   #decode(id: string, records: RowRecords, previous: StoredRow | undefined): StoredRow | undefined {
-    const row = this.#reader.read(id, records, previous);
-    if (typeof row !== 'object') this.readings.forget(id);
+    const row = this.#reader.read(id, records, previous, this.origins);
+    if (typeof row !== 'object') this.#forget(id);
     if (row === 'leftovers') {
       this.#leftovers.add(records.map);
       return undefined;

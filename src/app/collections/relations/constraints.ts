@@ -23,7 +23,7 @@ interface Parts {
   readonly indexes: Indexes;
 }
 
-/** An update of a row that does not exist writes nothing, so it passes. Throws `InvalidRow`. */
+/** An update of a deleted row passes, because its restore is checked. Throws `InvalidRow`. */
 export function checkEdits(parts: Parts, kind: 'insert' | 'update', id: string, edits: readonly FieldEdit[]): void {
   const { definition, hub, isMissing } = parts.table;
   const issues: Issue[] = [];

@@ -21,7 +21,7 @@ import { checkedIds, forceIn, newestFirst, type PurgeOptions } from '../writing/
 import { sendInGroups } from '../../../api/text/purge-groups.ts';
 import { notInTrash } from '../../../core/schema/deleting.ts';
 import { type Definition, type Reference } from '../schema/definition.ts';
-import { idToInsert, insertEdits, invalidId, updateEdits } from '../writing/edits.ts';
+import { idToInsert, insertEdits, invalidId, noRow, updateEdits } from '../writing/edits.ts';
 import type { Fields, Input, NumberName, Patch, Row, UniqueName } from '../schema/fields.ts';
 import { type Include, type Including, type Nothing, plansOfInclude, type RowWith } from '../queries/include.ts';
 import { afterIn, followersOf, type Placed, type Placement, unknownRow, unordered } from '../writing/order.ts';
@@ -263,9 +263,9 @@ export class RemoteCollection<F extends Fields> extends Opaque {
     options: InBatch & ReadOptions = {},
   ): Promise<RowOperation> => {
     const { earlier, ...read } = withOwnSignal(options);
-    const patch = snapshotOfRow(changes);
+    const patch = this.#table.changesIn(id, snapshotOfRow(changes));
     const target = await this.#table.target(this.#rows, id, read);
-    if (!target.exists) throw new HearsayError('NotFound', `${this.definition.name} has no row ${id}.`, { id });
+    if (!target.exists) throw noRow(this.definition, id);
     const edits = this.#checked(id, updateEdits(this.definition, target, patch));
     await this.#relations(waitOf(read)).check('update', this.definition, id, edits, earlier);
     return { id, key: this.#table.keyOf(id), type: 'row', op: 'update', edits };
@@ -286,27 +286,29 @@ export class RemoteCollection<F extends Fields> extends Opaque {
     isId(id) ? [this.toDelete(id)] : [];
 
   /**
-   * Changes the given fields in one batch, as `Collection.update` does. If there is no such row, the result has `isMissing`,
-   * but a take throws `SoldOut`.
+   * Changes the given fields in one batch, as `Collection.update` does. Throws `NotFound` if there is no such row, also for
+   * one in the trash. A take throws `SoldOut` instead.
    */
   readonly update = async (id: string, changes: Patch<F>, options: WriteOptions = {}): Promise<RowWritten> => {
-    const patch = snapshotOfRow(changes);
+    const patch = this.#table.changesIn(id, snapshotOfRow(changes));
     return this.#inOneSession(options, (rows, copied) => this.#update(rows, id, patch, copied));
   };
 
-  async #update(rows: RemoteRows, id: string, changes: Patch<F>, options: WriteOptions): Promise<RowWritten> {
+  async #update(rows: RemoteRows, id: string, changes: object, options: WriteOptions): Promise<RowWritten> {
     const target = await this.#table.target(rows, id, waitOf(options));
     const edits = this.#checked(id, updateEdits(this.definition, target, changes));
     // An earlier attempt may have left nothing to do. The node has its result.
     const mayBeRetry = options.idempotencyKey !== undefined && isId(id);
     if (!mayBeRetry && !target.exists) {
       refuseTakes(this.definition.name, id, edits);
-      return MISSING;
+      throw noRow(this.definition, id);
     }
     // With `w`, the node waits until the stored values have reached the quorum.
     if (!mayBeRetry && edits.length === 0 && options.w === undefined) return { dots: [] };
     if (target.exists) await this.#relations(waitOf(options), rows).check('update', this.definition, id, edits);
-    return rows.update(this.#table.keyOf(id), edits, options);
+    const written = await rows.update(this.#table.keyOf(id), edits, options);
+    if (written.isMissing) throw noRow(this.definition, id);
+    return written;
   }
 
   /** Moves a row in the manual order. Without an index, it reads the positions of all rows, and so does an insert into such a collection. */

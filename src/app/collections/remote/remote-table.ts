@@ -1,5 +1,5 @@
 /**
- * Reads the rows of one collection over HTTP. It keeps no rows, so every call sees what the node has then.
+ * Reads the rows of one collection over HTTP. It has no cache, so every call sees what the node has then.
  *
  * A query reads the rows that the node's indexes propose, or else all rows. Either way it decodes and tests them here, so the result is the same.
  */
@@ -15,9 +15,11 @@ import { type Found, RemoteFinder } from '../indexes/remote-finder.ts';
 import { lastPlan, type Placed } from '../writing/order.ts';
 import { isSelected } from '../queries/query.ts';
 import { listedIds, planOf, type QueryPlan } from '../queries/query-plan.ts';
+import { Origins } from '../reading/origins.ts';
 import { Readings } from '../reading/readings.ts';
 import { canHave, mapOf } from '../relations/relations.ts';
 import { FetchedRows, hasId, missingParents, type ParentTests, storedParent } from './remote-parents.ts';
+import { snapshotOfRow } from './snapshot.ts';
 import { rowOfValues, type ValidRow } from '../queries/row-list.ts';
 import {
   type AnyRow,
@@ -32,7 +34,7 @@ import { compareRaw } from '../queries/sorting.ts';
 import type { ReadOptions, ListedRow, RemoteRows, RowPageOptions } from '../../../api/client/index.ts';
 import { RETENTION_MS } from '../../../core/schema/deleting.ts';
 
-/** The readings (readings.ts) of the rows that were read longest ago are forgotten beyond this number. */
+/** The readings (readings.ts) and versions (origins.ts) of the rows that were read longest ago are forgotten beyond this number. */
 const READINGS_ROWS_MAX = 10_000;
 
 /** With these, the node's order of keys (UTF-8) can differ from a query's order of ids (UTF-16). */
@@ -52,7 +54,9 @@ export class RemoteTable {
   /** The fields that decide what a row shows. Others, such as a document in the row, are not fetched. */
   readonly #fields: readonly string[];
   readonly #readings = new Readings();
-  readonly #remembered = new Set<string>();
+  /** The version that was read last of each remembered row, the latest last. */
+  readonly #remembered = new Map<string, AnyRow | undefined>();
+  readonly #origins: Origins;
   readonly #finder: RemoteFinder;
   readonly #shows: 'shown' | 'stored';
   #isQuiet = false;
@@ -61,6 +65,7 @@ export class RemoteTable {
   constructor(definition: Definition, shows: 'shown' | 'stored' = 'shown') {
     const { columns } = definition;
     this.#shows = shows;
+    this.#origins = new Origins(definition);
     this.#definition = definition;
     this.#shape = { columns, trash: definition.trash };
     this.#prefix = `${definition.name}/`;
@@ -82,7 +87,13 @@ export class RemoteTable {
 
   async get(rows: RemoteRows, id: string, options?: ReadOptions): Promise<AnyRow | undefined> {
     const [stored] = await this.#shown(rows, [await this.#fetch(rows, id, options)], options);
+    if (stored?.row !== undefined) this.#remember(id, snapshotOfRow(stored.row));
     return stored?.row;
+  }
+
+  /** Like `Origins.changesIn`. It knows only the versions that `get` has returned, so that a query holds no rows. */
+  changesIn(id: string, values: object): object {
+    return this.#origins.changesIn(id, values, () => this.#remembered.get(id));
   }
 
   /** Returns those of the rows that exist and may be read. */
@@ -330,11 +341,12 @@ export class RemoteTable {
     return stored === 'leftovers' ? undefined : share(undefined, stored);
   }
 
-  #remember(id: string): void {
+  #remember(id: string, row?: AnyRow): void {
+    this.#origins.noteRead(id);
     this.#remembered.delete(id);
-    if (this.#readings.has(id)) this.#remembered.add(id);
+    if (row !== undefined || this.#readings.has(id)) this.#remembered.set(id, row);
     if (this.#remembered.size <= READINGS_ROWS_MAX) return;
-    const [oldest = ''] = this.#remembered;
+    const [oldest = ''] = this.#remembered.keys();
     this.#remembered.delete(oldest);
     this.#readings.forget(oldest);
   }

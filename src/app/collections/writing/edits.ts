@@ -89,6 +89,9 @@ export const invalidRow = ({ name }: Definition, issues: readonly Issue[]): Hear
 export const invalidId = (definition: Definition): HearsayError =>
   invalidRow(definition, [{ field: ID, message: 'expected text without a slash' }]);
 
+export const noRow = ({ name }: Definition, id: string, cause = ''): HearsayError =>
+  new HearsayError('NotFound', `${name} has no row ${id}${cause}.`, { id });
+
 /** Returns the id that `values` has, or a new one. Throws `InvalidRow`. */
 export function idToInsert(definition: Definition, values: unknown): { id: string; isProvided: boolean } {
   const provided = (values as { readonly id?: unknown } | null)?.id;

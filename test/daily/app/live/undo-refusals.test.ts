@@ -122,7 +122,8 @@ function dataOf(store: Store, name: string) {
     deleteItem: (pick) => list.delete(pick),
     insertRow: (pick, value) =>
       rows.get(`${pick}`) ?? rows.insert({ id: `${pick}`, title: value, votes: 1, tags: [0] }),
-    editRow: (pick, value) => rows.update(`${pick}`, { title: value, tags: [value], votes: { add: 1 } }),
+    editRow: (pick, value) =>
+      rows.get(`${pick}`) && rows.update(`${pick}`, { title: value, tags: [value], votes: { add: 1 } }),
     moveRow: (pick) => rows.move(`${pick}`, { after: null }),
     deleteRow: (pick) => rows.delete(`${pick}`),
   };

@@ -66,7 +66,7 @@ test.each([1, 2, 3])('unawaited writes of a session end like awaited ones (seed 
     return { rows, outcomes: await Promise.all(outcomes) };
   }
   const awaited = await play(true);
-  expect(awaited).toMatchObject({ outcomes: expect.arrayContaining([true, 'missing', 'RowExists', 'InvalidRow']) });
+  expect(awaited).toMatchObject({ outcomes: expect.arrayContaining([true, 'NotFound', 'RowExists', 'InvalidRow']) });
   expect(await play(false)).toEqual(awaited);
 });
 

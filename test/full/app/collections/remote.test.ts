@@ -3,6 +3,9 @@ import { fileURLToPath } from 'node:url';
 import { gzipSync } from 'node:zlib';
 import { rolldown } from 'rolldown';
 import { beforeEach, describe, expect, expectTypeOf, test, vi } from 'vitest';
+import { keyPrefix } from '../../../../crdts/encoding/path.ts';
+import { deletionsHiding } from '../../../../src/core/schema/deleting.ts';
+import { hostOf } from '../../../../crdts/handles/host-owner.ts';
 import { z } from 'zod';
 import { Client, type ClientOptions, type Fetch } from '../../../../src/api/client/index.ts';
 import {
@@ -72,6 +75,9 @@ async function recordsOf(store: Store): Promise<unknown[]> {
 
 const unplaced = (problem: Problem): Problem => ({ ...problem, stored: { ...problem.stored, '~order': '' } });
 
+/** Only a store keeps an update of such a row. */
+const isDeleted = (store: Store, key: string): boolean => deletionsHiding(hostOf(store), keyPrefix(key)).length > 0;
+
 async function outcomeOf(action: () => PromiseLike<{ dots: readonly string[] }>): Promise<unknown> {
   try {
     return (await action()).dots.length;
@@ -127,6 +133,7 @@ test.each([1, 2])('random calls give the records, rows and errors of a store (se
     const [id, after] = [pick(ids), pick([...ids, null, undefined])];
     const [row, patch, stray] = [{ id, title: 'x', ...some(values) }, some(changes), pick(strays)];
     const kind = pick(['insert', 'insert', 'insert', 'update', 'update', 'save', 'move', 'delete', 'stray'] as const);
+    if ((kind === 'update' || kind === 'save') && isDeleted(store, `tasks/${id}`)) continue;
     const act = async (rows: typeof local | typeof remote): Promise<{ dots: readonly string[] }> => {
       if (kind === 'insert') return rows.insert(row);
       if (kind === 'update') return rows.update(id, patch);
@@ -144,7 +151,7 @@ test.each([1, 2])('random calls give the records, rows and errors of a store (se
     expect(await remote.query(query)).toEqual(local.query(query).get());
     if (kind === 'stray') expect((await remote.problems()).map(unplaced)).toEqual(local.problems.get().map(unplaced));
   }
-  expect(outcomes).toEqual(new Set(['InvalidRow', 'RowExists', 'nothing', 'written']));
+  expect(outcomes).toEqual(new Set(['InvalidRow', 'NotFound', 'RowExists', 'nothing', 'written']));
 });
 
 describe('with references, search and unique fields', () => {
@@ -235,6 +242,7 @@ describe('with references, search and unique fields', () => {
         if (kind === 'move' && which === 'cards') return rows.move(id, { after });
         return kind === 'delete' ? rows.delete(id) : { dots: [] };
       };
+      if (kind === 'update' && isDeleted(store, `${definition.name}/${id}`)) continue;
       const [stray, before] = [pick(strays), state];
       if (kind === 'stray') for (const each of [store, node]) await ((state = before), stray(each, id));
       const expected = await outcomeOf(() => act(local));
@@ -487,9 +495,8 @@ describe('a change between the read and the write of an update', () => {
   });
 
   test('wins if it is a delete', async () => {
-    const { store, result } = await updateDuring((each) => collection(each, tasks).delete('a'));
-    expect(result).toMatchObject({ dots: [], isMissing: true });
-    expect(store.has('tasks/a')).toBe(false);
+    const update = updateDuring((each) => collection(each, tasks).delete('a'));
+    await expect(update).rejects.toMatchObject({ code: 'NotFound' });
   });
 });
 
@@ -503,7 +510,7 @@ test('what an edit of a deleted row has left is no row, and an insert replaces i
   ]);
   const rows = collection(clientOf(store), tasks);
   expect([await rows.get('a'), await rows.query(), await rows.problems()]).toEqual([undefined, [], []]);
-  expect(await rows.update('a', { done: true })).toMatchObject({ isMissing: true });
+  await expect(rows.update('a', { done: true })).rejects.toMatchObject({ code: 'NotFound' });
   await rows.insert({ id: 'a', title: 'new' });
   expect(map.toObject()).toEqual({ id: 'a', name: 'new', done: false, price: 5 });
 });
@@ -522,6 +529,8 @@ test('saving a row that was read earlier does not transform its values again', a
   await rows.insert({ id: 'a', title: 'tea', price: 2 });
   const row = await rows.get('a');
   await collection(store, tasks).update('a', { price: 3 });
+  // After this read, the old price counts as a change.
+  await rows.get('a');
   await rows.update('a', { ...row, title: 'milk' });
   expect((await rows.get('a'))?.price).toBe(200);
 });
@@ -622,7 +631,7 @@ describe('with a user token', () => {
     for (const [reason, call] of Object.entries(refused))
       await expect(call()).rejects.toMatchObject({ code: 'WriteRefused', message: expect.stringContaining(reason) });
     expect(await rows.query()).toMatchObject([{ title: 'tea', done: true, price: 500 }]);
-    expect(await rows.update('b', { done: true }, { idempotencyKey: 'u' })).toMatchObject({ isMissing: true });
+    await expect(rows.update('b', { done: true }, { idempotencyKey: 'u' })).rejects.toMatchObject({ code: 'NotFound' });
     await expect(rows.insert({ id: 'a', title: 'x' }, { idempotencyKey: 'i' })).rejects.toMatchObject({
       code: 'RowExists',
     });

@@ -135,8 +135,8 @@ describe('a stock field', () => {
     await expect(remote.update('pot', { left: { take: 3 } })).rejects.toMatchObject({ code: 'SoldOut' });
     for (const options of [{}, { idempotencyKey: 'sale' }])
       await expect(remote.update('gone', { left: { take: 1 } }, options)).rejects.toMatchObject({ code: 'SoldOut' });
-    expect(await remote.update('gone', { left: { add: 1 } }, { idempotencyKey: 'in' })).toMatchObject({
-      isMissing: true,
+    await expect(remote.update('gone', { left: { add: 1 } }, { idempotencyKey: 'in' })).rejects.toMatchObject({
+      code: 'NotFound',
     });
     expect([left(), (await remote.query()).map((row) => row.left)]).toEqual([2, [7, 2]]);
   });

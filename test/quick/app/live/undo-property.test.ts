@@ -35,8 +35,11 @@ const WRITES: Record<string, (store: ManualStore, pick: number, value: number) =
   insertRow: (store, pick, value) =>
     collection(store, todos).get(`${pick}`) ??
     collection(store, todos).insert({ id: `${pick}`, title: value, note: value, votes: 1, tags: [0] }),
-  editRow: (store, pick, value) => collection(store, todos).update(`${pick}`, { title: value }),
-  tagRow: (store, pick, value) => collection(store, todos).update(`${pick}`, { tags: [value], votes: { add: 1 } }),
+  editRow: (store, pick, value) =>
+    collection(store, todos).get(`${pick}`) && collection(store, todos).update(`${pick}`, { title: value }),
+  tagRow: (store, pick, value) =>
+    collection(store, todos).get(`${pick}`) &&
+    collection(store, todos).update(`${pick}`, { tags: [value], votes: { add: 1 } }),
   moveRow: (store, pick) => collection(store, todos).move(`${pick}`, { after: null }),
   deleteRow: (store, pick) => collection(store, todos).delete(`${pick}`),
 };

@@ -1,0 +1,111 @@
+/** A write from a row that is out of date, or to one that is missing, loses nobody's work. */
+import { describe, expect, test } from 'vitest';
+import { Client } from '../../../../src/api/client/index.ts';
+import { refusedActions } from '../../../../src/app/accounts/index.ts';
+import { collection, counter, defineCollection, set, stock } from '../../../../src/app/collections/index.ts';
+import { eventually } from '../../../support/eventually.ts';
+import { freePort } from '../../../support/network/ports.ts';
+import { afterEachTidy, codeThrown, openStore } from '../../../support/stores.ts';
+
+afterEachTidy();
+
+const fields = () => ({ title: '', done: false, votes: counter(), tags: set(), left: stock() });
+const tasks = defineCollection('tasks', fields(), { isOrdered: true });
+const newMember = () => openStore({ storage: 'memory', listen: { port: 0 } });
+const newLeaf = (address: unknown) => openStore({ storage: 'memory', role: 'leaf', join: [String(address)] });
+
+describe.each(['store', 'client'])('a whole row that is saved through a %s', (way) => {
+  async function openForm() {
+    const member = await newMember();
+    const client = new Client(`http://127.0.0.1:${member.port}`);
+    const mine = way === 'store' ? collection(member, tasks) : collection(client, tasks);
+    // Another definition has its own rows, like another device.
+    const theirs = collection(member, defineCollection('tasks', fields(), { isOrdered: true }));
+    for (const id of ['t', 'other']) await theirs.insert({ id, title: 'Roof', tags: ['home', 'old'], left: 5 });
+    const row = (await mine.get('t'))!;
+    await theirs.update('t', { done: true, votes: { add: 3 }, tags: { add: ['urgent'] }, left: { take: 1 } });
+    return { mine, theirs, row };
+  }
+
+  test('writes only what differs from the row that was read', async () => {
+    const { mine, theirs, row } = await openForm();
+    await mine.get('other');
+    await mine.update('t', { ...row, title: 'Mend', votes: row.votes + 1, tags: ['home', 'new'] });
+    const tags = ['home', 'new', 'urgent'];
+    expect(theirs.get('t')).toEqual({ id: 't', title: 'Mend', done: true, votes: 4, tags, left: 4 });
+  });
+
+  test('can be saved again, also to take a change back', async () => {
+    const { mine, theirs, row } = await openForm();
+    await mine.update('t', { ...row, title: 'Mend', tags: ['home', 'new'] });
+    await mine.update('t', { ...row, tags: ['home'] });
+    expect(theirs.get('t')).toMatchObject({ title: 'Roof', done: true, votes: 3, tags: ['home', 'urgent'] });
+  });
+
+  test('can set back a change that was read', async () => {
+    const { mine, theirs } = await openForm();
+    await mine.update('t', { ...(await mine.get('t'))!, done: false, title: 'Again' });
+    expect(theirs.get('t')).toMatchObject({ title: 'Again', done: false, votes: 3 });
+  });
+
+  test('reverts a change that was read since its copy (F180)', async () => {
+    const { mine, theirs, row } = await openForm();
+    await mine.get('t');
+    await mine.update('t', { ...row, left: 4, title: 'Mend' });
+    expect(theirs.get('t')).toMatchObject({ title: 'Mend', done: false });
+  });
+
+  test('does not decide for an update that names its fields', async () => {
+    const { mine, theirs } = await openForm();
+    await mine.update('t', { id: 't', done: false, title: 'Again' });
+    expect(theirs.get('t')).toMatchObject({ title: 'Again', done: false, votes: 3 });
+  });
+});
+
+describe('a write to a missing row', () => {
+  test('throws while the row may still arrive, unless it is known to be gone', async () => {
+    const leaf = await newLeaf(`ws://127.0.0.1:${await freePort()}`);
+    const rows = collection(leaf, tasks);
+    const calls = [
+      () => rows.update('t', { done: true }),
+      () => rows.delete('t'),
+      () => rows.move('t', { after: null }),
+    ];
+    expect(calls.map(codeThrown)).toEqual(['NotFound', 'NotFound', 'NotFound']);
+    await rows.insert({ id: 't' });
+    await rows.delete('t');
+    await rows.delete('t');
+    await rows.move('t', { after: null });
+    await expect(leaf.close()).rejects.toMatchObject({ code: 'WritesUnsent' });
+  });
+
+  test('is harmless as a delete, and throws as an update, where no row can arrive', async () => {
+    const leaf = await newLeaf((await newMember()).address);
+    await eventually(() => expect(leaf.status().catchUp?.state).toBe('caught up'));
+    for (const store of [leaf, await newMember(), await openStore({ storage: 'memory', role: 'leaf' })]) {
+      const rows = collection(store, tasks);
+      await rows.delete('t');
+      expect(codeThrown(() => rows.update('t', { done: true }))).toBe('NotFound');
+      expect([...store.keys()]).toEqual([]);
+    }
+  });
+
+  test('is listed as unsaved if the row is in the trash, and a restore shows it', async () => {
+    const member = await newMember();
+    const leaf = await newLeaf(member.address);
+    const [mine, theirs, refused] = [collection(leaf, tasks), collection(member, tasks), refusedActions(leaf, [tasks])];
+    await mine.insert({ id: 't', title: 'Roof', votes: 2, tags: ['a', 'b'] });
+    const row = mine.get('t')!;
+    await leaf.synced();
+    await theirs.delete('t');
+    await eventually(() => expect(mine.get('t')).toBeUndefined());
+    await mine.update('t', { ...row, title: 'Mend', tags: ['b'] });
+    await eventually(() => expect(refused.get()).toMatchObject([{ rows: [{ id: 't', values: { title: 'Mend' } }] }]));
+    expect(mine.get('t')).toBeUndefined();
+    await theirs.restore('t');
+    await eventually(() =>
+      expect([mine.get('t'), refused.get()]).toEqual([{ ...row, title: 'Mend', tags: ['b'] }, []]),
+    );
+    expect(mine.conflicts('t').get()).toEqual({});
+  });
+});
