@@ -38,7 +38,7 @@ export class Hub {
   readonly source: Source;
   /** The live values of this store, so that asking twice gives the same one. */
   readonly values = new WeakCache<object>();
-  /** Each is called with the paths that an undo or redo is about to write. */
+  /** Each is called with the paths that an undo or redo is about to write, and with none if it writes nothing. */
   readonly revertListeners = new Set<(paths: readonly Path[]) => void>();
   readonly #index = new PrefixIndex<Cursor>();
   readonly #held = new Set<Cursor>();

@@ -237,6 +237,7 @@ export class UndoHistory extends Opaque {
     if (edits.length + changes.length + rows.length === 0) {
       plan.noteWritten(step);
       this.#stacks.pop(step);
+      for (const listener of hubOf(this.#source.store).revertListeners) listener([]);
       // To go on to an earlier step would revert a change that the user did not mean.
       return unrecorded(this.#source, () => this.#host.write([]));
     }
