@@ -63,7 +63,7 @@ type Refusal = Pick<RefusedWrite, 'id' | 'key' | 'fields' | 'value' | 'reason'>;
 
 const WITHHELD = 'You may not change this any more.';
 const NO_ROW = 'The row does not exist.';
-const ROW_IS_BACK = 'This is not saved, because the row was missing.';
+const ROW_IS_BACK = 'This is not saved, because the row was missing. Clear it to see the saved value.';
 
 /** One click is a whole edit in these controls, so a row that it filters out leaves its list at once. */
 const CLICKED_TYPES = /^(?:checkbox|radio|select)/;
@@ -85,8 +85,8 @@ export class Draft {
   #control: Used | undefined;
   /** True from a change in `#control` until its blur. */
   #isEditing = false;
-  /** The values before the current run of deletions, or before the current composition. */
-  #beforeDeleting: Pick<Entry, 'base' | 'stored'> | undefined;
+  /** The longest valid value since the control got the focus. */
+  #longest: Pick<Entry, 'base' | 'stored'> | undefined;
   #last: Shown = { value: undefined, text: undefined, issue: undefined };
   #isComposing = false;
   #isWriting = false;
@@ -125,26 +125,38 @@ export class Draft {
     const isRefused = before.issue !== undefined && this.#entry?.issue === undefined;
     const entry = this.#entry?.isOver === true || isRefused ? undefined : this.#entry;
     const stored = this.stored.get();
-    const isCounter = this.column.type === 'counter';
-    // A colleague's value is not replaced by what the user has deleted before it came.
-    const whole = isCounter || isSame(stored, entry?.stored) ? this.#beforeDeleting : undefined;
-    const isDeleting = this.#isTyped && (this.#isComposing || lengthOf({ value, text }) < lengthOf(before));
+    // The user has not seen what has arrived since, so their text must not replace it.
+    if (before.issue === ROW_IS_BACK && entry?.base === undefined && lengthOf(stored) > 0) {
+      if (lengthOf(text ?? value) === 0) return this.reset();
+      issue = NO_ROW;
+    }
     let base = entry === undefined ? stored : entry.base;
+    this.#noteLongest(base, stored, entry);
     const next = merged(this.column, base, value, stored);
     issue ??= this.#write(next);
-    this.#beforeDeleting = undefined;
-    if (issue === undefined) {
-      if (isDeleting) this.#beforeDeleting = whole ?? { base, stored };
-      base = value;
-    } else if (isDeleting && whole !== undefined) {
-      const restored = isCounter ? merged(this.column, base, whole.base, stored) : whole.stored;
-      if (this.#write(restored) === undefined) base = whole.base;
-    }
+    if (issue === undefined) base = value;
+    else if (lengthOf(text ?? value) < lengthOf(before.text ?? before.value)) base = this.#undelete(base, stored);
     const isBehind = !isSame(next, value);
     this.#entry = { value, text, issue, stored: this.stored.get(), base, isBehind, refusedBefore };
     this.#startTyping();
     this.#update();
   };
+
+  #noteLongest(base: unknown, stored: unknown, entry: Entry | undefined): void {
+    // A colleague's value is not replaced by what the user had before it came.
+    if (this.column.type !== 'counter' && !isSame(stored, entry?.stored)) this.#longest = undefined;
+    const isLonger =
+      this.#longest === undefined || (!this.#isComposing && lengthOf(base) > lengthOf(this.#longest.base));
+    if (this.#isTyped && isLonger) this.#longest = { base, stored };
+  }
+
+  /** Stores the longest value again, in place of what deleting has left of it. Returns the new base. */
+  #undelete(base: unknown, stored: unknown): unknown {
+    const longest = this.#longest;
+    if (longest === undefined || isSame(longest.base, base)) return base;
+    const value = this.column.type === 'counter' ? merged(this.column, base, longest.base, stored) : longest.stored;
+    return this.#write(value) === undefined ? longest.base : base;
+  }
 
   /** Call before `set` with the control that the user has changed. Returns true for its first change since it got the focus. */
   use(control: object): boolean {
@@ -161,7 +173,7 @@ export class Draft {
   }
 
   readonly reset = (): void => {
-    this.#entry = this.#beforeDeleting = undefined;
+    this.#entry = this.#longest = undefined;
     this.#endTyping();
   };
 
@@ -169,7 +181,7 @@ export class Draft {
     const entry = this.#entry;
     if (entry !== undefined && entry.issue === undefined) entry.isOver = true;
     this.#isComposing = this.#isEditing = false;
-    this.#beforeDeleting = undefined;
+    this.#longest = undefined;
     this.#endTyping();
   };
 
@@ -179,7 +191,6 @@ export class Draft {
 
   readonly setComposing = (isComposing: boolean): void => {
     this.#isComposing = isComposing;
-    if (!isComposing) this.#beforeDeleting = undefined;
     this.#startTyping();
   };
 
@@ -278,6 +289,9 @@ export class Draft {
     const plain = { value: stored, text: undefined, issue: undefined };
     if (entry === undefined) return plain;
     const { value, text } = entry;
+    // A click on a row that had not arrived is no work that could be lost.
+    if (entry.issue === NO_ROW && stored !== undefined && CLICKED_TYPES.test(this.#control?.type ?? ''))
+      entry.isOver = true;
     const issue = entry.issue === NO_ROW && stored !== undefined ? ROW_IS_BACK : entry.issue;
     const isChanged = !isSame(stored, entry.stored);
     const isTyping = this.#pause !== undefined || this.#isComposing;
@@ -310,7 +324,14 @@ export class Draft {
 
   #watch(): () => void {
     const path = this.#rows.targetOf(this.#id).map + suffixOf(this.column.storedName, this.column.type);
+    const { revertListeners } = hubOf(this.#store);
+    // Clearing an input has stored its value again, so the undo of that has nothing to write.
+    const onRevert = (paths: readonly string[]): void => {
+      if (paths.length === 0 && this.#entry?.issue !== undefined && !this.#hasUnstoredText) this.reset();
+    };
+    revertListeners.add(onRevert);
     const stops = [
+      () => void revertListeners.delete(onRevert),
       observe(refusedWrites(this.#store), () => this.#wake?.()),
       observe(withheldWrites(this.#store), () => this.#wake?.()),
       sourceOf(this.#store).onWrite((before) => {
@@ -322,8 +343,8 @@ export class Draft {
   }
 }
 
-/** Returns the number of characters that the user has typed, in all parts of the value. */
-function lengthOf({ value, text }: Pick<Shown, 'value' | 'text'>): number {
-  if (text !== undefined || typeof value !== 'object') return String((text ?? value ?? '') as string).length;
-  return Object.values(value ?? {}).reduce((sum: number, part) => sum + lengthOf({ value: part, text }), 0);
+/** Returns the number of characters in all parts of the value. */
+function lengthOf(value: unknown): number {
+  if (typeof value !== 'object') return String((value ?? '') as string).length;
+  return Object.values(value ?? {}).reduce((sum: number, part) => sum + lengthOf(part), 0);
 }

@@ -94,12 +94,12 @@ describe.skipIf(findBrowser() === undefined).each(['react-page.tsx', 'vue-page.t
       shows,
       stores: (values: object, id = 'a') => eventually(() => expect(rows.get(id)).toMatchObject(values)),
       /** Writes a colleague's change, and waits until the page has it. */
-      async arrives(changes: Parameters<typeof rows.update>[1]): Promise<void> {
+      arrives: async (changes: Parameters<typeof rows.update>[1]): Promise<void> => {
         const note = `${rows.get('a')?.note}.`;
         await rows.update('a', { ...changes, note });
         await shows({ note });
       },
-      async backspace(selector: string, count: number): Promise<void> {
+      backspace: async (selector: string, count: number): Promise<void> => {
         await page.focus(selector);
         await page.keyboard.press('End');
         for (let i = 0; i < count; i++) await page.keyboard.press('Backspace');
@@ -207,6 +207,10 @@ describe.skipIf(findBrowser() === undefined).each(['react-page.tsx', 'vue-page.t
     await page.evaluate(() => app.pause());
     await page.keyboard.press('Backspace');
     await stores({ title: 'Tea' });
+    await page.keyboard.type('R');
+    await stores({ title: 'R' });
+    await page.keyboard.press('Backspace');
+    await stores({ title: 'Tea' });
     await backspace('#votes', 1);
     await stores({ votes: 1 });
     await page.keyboard.press('Backspace');
@@ -252,5 +256,15 @@ describe.skipIf(findBrowser() === undefined).each(['react-page.tsx', 'vue-page.t
     await stores({ title: 'Water' }, 'b');
     await rows.delete('b');
     await shows({ sorted: 'a,c', paged: 'a,c' });
+  });
+});
+
+describe.skipIf(findBrowser() === undefined)('a Vue component that hydrates after the store has opened', () => {
+  const site = bundledSite('test/support/bindings/late-page.ts', { conditions: ['development'] });
+
+  test("shows the device's rows, with their own attributes", async () => {
+    const page = await site.newPage();
+    const list = '<ul class="open"><li class="">Apples</li><li class="done">Bread</li></ul>';
+    await eventually(async () => expect(await page.innerHTML('main')).toContain(list));
   });
 });
