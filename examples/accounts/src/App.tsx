@@ -1,6 +1,6 @@
 import { HearsayError } from 'hearsay';
-import { describeWithheld, refusedActions, type UnsavedRow, withheldWrites } from 'hearsay/accounts';
-import { useCollection, useIsSaved, useLive, useQuery, useStatus, useStore } from 'hearsay/react';
+import { showUnsaved } from 'hearsay/notice';
+import { useCollection, useIsSaved, useQuery, useStatus, useStore } from 'hearsay/react';
 import { useEffect, useState } from 'react';
 import { call } from './api.ts';
 import { items, prefixOf, TEAM } from './schema.ts';
@@ -12,6 +12,8 @@ export function App({ user }: { user: string }) {
   const isSaved = useIsSaved();
   const isSignInNeeded = useIsLocked();
   const isInTeam = useStatus((status) => status.signIn?.write.includes(TEAM));
+  // The notice of unsaved work quotes the lists, so it is hidden with them.
+  useEffect(() => (isSignInNeeded ? undefined : showUnsaved(store)), [store, isSignInNeeded]);
 
   async function signInAgain() {
     await call('sign-in', user);
@@ -44,7 +46,6 @@ export function App({ user }: { user: string }) {
         <p>Your lists are hidden until you sign in again. Your changes are kept.</p>
       ) : (
         <>
-          <NotSaved />
           <List title="Private" prefix={prefixOf(user)} user={user} />
           {isInTeam && <List title="Team" prefix={TEAM} user={user} />}
           {isInTeam && <Form label="Team member" button="Remove" submit={(name) => call('remove', name)} />}
@@ -83,33 +84,6 @@ function List({ title, prefix, user }: { title: string; prefix: string; user: st
         ))}
       </ul>
     </section>
-  );
-}
-
-/** Shows the writes that a rule has refused, and those that the token has stopped allowing. */
-function NotSaved() {
-  const store = useStore();
-  const [refused, withheld] = [refusedActions(store, [items]), withheldWrites(store)];
-  const [actions, writes] = [useLive(refused), useLive(withheld)];
-  if (actions.length + writes.length === 0) return null;
-  const lineOf = ({ id, values: { text } }: UnsavedRow, reason: string) => (
-    <p key={id}>{`Not saved${typeof text === 'string' ? `: “${text}”` : ''}. ${reason}`}</p>
-  );
-  function dismiss() {
-    for (const { id } of actions) void refused.dismiss(id);
-    for (const { id } of writes) void withheld.dismiss(id);
-  }
-  return (
-    <div role="alert">
-      {actions.map(({ id, rows, reason, missingCount }) => (
-        <div key={id}>
-          {rows.map((row) => lineOf(row, reason))}
-          {missingCount > 0 && <p>{`The contents of ${missingCount} refused changes could not be kept.`}</p>}
-        </div>
-      ))}
-      {describeWithheld(writes, [items]).rows.map((row) => lineOf(row, 'You have left the team.'))}
-      <button onClick={dismiss}>Dismiss</button>
-    </div>
   );
 }
 

@@ -36,7 +36,7 @@ function Root() {
     });
   };
   return (
-    <StoreProvider key={user} store={openStore}>
+    <StoreProvider key={user} store={openStore} notice={false}>
       <App user={user} />
       <Update />
     </StoreProvider>

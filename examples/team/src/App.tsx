@@ -1,4 +1,5 @@
 /** The frame of the app. Its hooks read the user's own space, and `Team` opens a team's. */
+import { showUnsaved } from 'hearsay/notice';
 import { SpaceProvider, useQuery, useStatus, useStore } from 'hearsay/react';
 import { useEffect, useState } from 'react';
 import { AddDevice } from './AddDevice.tsx';
@@ -27,6 +28,8 @@ export function App() {
   useEffect(() => {
     if (!isLoading) store.device.keepUpToDate(myTeams.map(({ id }) => teamSpace(id))).catch(console.warn);
   }, [store, myTeams, isLoading]);
+  // It shows what `NotSaved` does not, such as a title that has lost against a colleague's.
+  useEffect(() => showUnsaved(store), [store]);
 
   async function createTeam(teamName: string) {
     location.hash = `/teams/${await call('createTeam', { teamName, name })}`;

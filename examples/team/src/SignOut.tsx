@@ -73,7 +73,7 @@ function Locked() {
       <p>{name}, your sign-in on this device has ended.</p>
       {(isSaved === false || hasDrafts) && (
         <p className="problem" role="alert">
-          Some of your changes are only on this device. They are kept until you sign in again.
+          Some of your changes are only on this device. They are uploaded when you sign in again.
         </p>
       )}
       {isByLink ? (
@@ -89,8 +89,13 @@ function Locked() {
   );
 }
 
-/** `drop` refuses a space that has unsaved work, so that one stays on the device. */
-async function dropSavedSpaces({ device }: Store) {
-  await device.keepUpToDate([]);
-  await Promise.allSettled((await device.list()).map(({ name }) => device.drop(name)));
+/** A space with unsaved work stays on the device. */
+async function dropSavedSpaces(store: Store) {
+  await store.device.keepUpToDate([]);
+  const saved = (await store.device.list()).filter(
+    ({ unsent, withheld, refused }) => unsent + withheld + refused === 0,
+  );
+  // The user may have signed in from another tab meanwhile.
+  if (store.status().signIn?.reason === 'TokenRevoked')
+    await Promise.all(saved.map(({ name }) => store.device.drop(name)));
 }

@@ -1,5 +1,4 @@
-import type { StoreStatus } from 'hearsay';
-import { liveStatus } from 'hearsay/live';
+import { type LiveStatus, liveStatus } from 'hearsay/live';
 import { useLive, useStore } from 'hearsay/react';
 import { useUnsentComments } from './Comments.tsx';
 import { isConnected } from './ui.tsx';
@@ -15,12 +14,12 @@ export function Status() {
   );
 }
 
-function describe(status: StoreStatus, hasUnsentComments: boolean) {
+function describe(status: LiveStatus, hasUnsentComments: boolean) {
   const { device } = status;
   const failure = status.failure ?? device?.failure;
   if (failure?.code === 'HistoryLost') return ['bad', 'A team is waiting for the server'];
   if (failure) return ['bad', `Not saved: ${failure.message}`];
-  if (hasUnsentComments || (device && device.refused + device.withheld > 0)) return ['bad', 'Needs attention'];
+  if (hasUnsentComments || status.needsAttention) return ['bad', 'Needs attention'];
   if (status.updateRequired?.reason === 'member') return ['waiting', 'Update needed to sync'];
   if (status.peers.isPaused)
     return ['waiting', device?.isSaved === false ? 'Paused, changes on this device' : 'Paused'];

@@ -177,6 +177,7 @@ function Details({
   const rows = useCollection(tasks);
   const title = useField(tasks, id, 'title');
   const { run, problem } = useAction();
+  const [attaching, setAttaching] = useState(0);
   const mayEdit = canEdit(me.role);
 
   const move = (to: string) => run(() => rows.update(id, { project: to || undefined }));
@@ -185,7 +186,9 @@ function Details({
   async function attach(input: HTMLInputElement) {
     const chosen = Array.from(input.files ?? []);
     input.value = '';
-    await Promise.all(chosen.map((file) => files.put(filesPrefix(id) + crypto.randomUUID(), file)));
+    setAttaching((count) => count + chosen.length);
+    const stored = chosen.map((file) => files.put(filesPrefix(id) + crypto.randomUUID(), file));
+    await Promise.all(stored.map((each) => each.finally(() => setAttaching((count) => count - 1))));
   }
 
   // This moves the task to the trash (Trash.tsx). Its comments and files stay, and are hidden with it.
@@ -198,6 +201,7 @@ function Details({
       {mayEdit && <ProjectChoice label="Move to project" none="No project" value={project} choose={move} />}
       {mayEdit && <TextForm label="New tag" button="Add tag" maxLength={30} submit={addTag} />}
       <Attachments attached={attached} mayEdit={mayEdit} />
+      {attaching > 0 && <small>{`Attaching ${counted(attaching, 'file')}… Keep this page open.`}</small>}
       {problem}
       {mayEdit && (
         <div className="row spread">

@@ -42,7 +42,8 @@ function showApp(session: Session) {
     <StrictMode>
       <ErrorBoundary>
         <SessionContext value={session}>
-          <StoreProvider store={() => openStore(session)}>
+          {/* App.tsx shows the notice of unsaved work, so that a locked device shows none. */}
+          <StoreProvider store={() => openStore(session)} notice={false}>
             <WhileSignedIn>
               <SpaceProvider name={userSpace(session.user)}>
                 <App />

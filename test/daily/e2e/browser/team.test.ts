@@ -236,6 +236,21 @@ test.skipIf(command === undefined)('two users work in a team, until one is demot
   for (const page of [ann, bob]) await click(page, 'Open: Order <b>tea</b>');
   for (const page of [ann, bob]) expect(await page.locator('.task .tag').allTextContents()).toEqual(['bug']);
 
+  // A title that loses against a colleague's is offered back, and the status does not say "Saved".
+  await enter(bob, 'New task', 'Mop');
+  for (const page of [ann, bob]) await click(page, 'Open: Mop');
+  await hasStatus(bob, /^Saved$/);
+  line.cut();
+  await bob.getByLabel('Title', { exact: true }).fill('Mop the hall');
+  await click(bob, 'Open: Mop the hall');
+  await ann.getByLabel('Title', { exact: true }).fill('Mop the stairs');
+  await hasStatus(ann, /^Saved$/);
+  line.mend();
+  await has(bob.locator('.hearsay-notice'), 'Mop the hall');
+  await hasStatus(bob, /^Needs attention$/);
+  await click(bob, 'Dismiss');
+  await purge(ann, 'Mop the stairs');
+
   // A restore that comes after the purge is handed back.
   await enter(bob, 'New task', 'Dust');
   await click(bob, 'Open: Dust');

@@ -53,6 +53,10 @@ async function say(pages: readonly Page[], text: string): Promise<void> {
   for (const page of pages) await page.getByText(text).waitFor();
 }
 
+async function notices(pages: readonly Page[], text: RegExp): Promise<void> {
+  for (const page of pages) await page.locator('.hearsay-notice-item', { hasText: text }).waitFor();
+}
+
 test.skipIf(command === undefined)('a refused write, expiry, removal from the team, and sign-out', async () => {
   const profile = new Profile(command as string);
   later(() => profile.end());
@@ -85,15 +89,15 @@ test.skipIf(command === undefined)('a refused write, expiry, removal from the te
     new MutationObserver(look).observe(document.body, { childList: true, subtree: true });
   });
   await enter(one.tabs[1], 'Team item', 'more!!!');
-  await say(one.tabs, 'Not saved: “more!!!”. Please do not shout');
+  await notices(one.tabs, /“more!!!”.*Please do not shout/);
   await show(all, 'Team', ['tea']);
   expect(await two.tabs[0].title()).toBe('Lists');
   await one.tabs[0].getByRole('button', { name: 'Dismiss' }).click();
-  for (const tab of one.tabs) await tab.getByRole('alert').waitFor({ state: 'detached' });
+  for (const tab of one.tabs) await tab.locator('.hearsay-notice-item').waitFor({ state: 'detached' });
 
   // Only its author may delete an item.
   await one.tabs[0].getByRole('region', { name: 'Team' }).getByRole('button', { name: 'Delete' }).click();
-  await say(one.tabs, 'Only its author or an admin may delete an item.');
+  await notices(one.tabs, /Only its author or an admin may delete an item/);
   await show(all, 'Team', ['tea']);
   await one.tabs[0].getByRole('button', { name: 'Dismiss' }).click();
 
@@ -116,7 +120,9 @@ test.skipIf(command === undefined)('a refused write, expiry, removal from the te
   await enter(one.tabs[1], 'Private item', 'kept');
   await Promise.all([two.tabs[0].waitForResponse(/remove/), enter(two.tabs[0], 'Team member', 'one')]);
   one.line.mend();
-  await say(one.tabs, 'Not saved: “too late”');
+  await notices(one.tabs, /too late/);
+  await one.tabs[0].reload();
+  await notices(one.tabs, /too late/);
   for (const tab of one.tabs) await tab.getByRole('region', { name: 'Team' }).waitFor({ state: 'detached' });
   await say(one.tabs, 'one: not saved');
   await show(two.tabs, 'Team', ['tea', 'overnight']);
