@@ -41,7 +41,8 @@ export function leftOf(left, isStrict) {
 
 export const shortageOf = (name, left) => (left === 0 ? `${name} is sold out.` : `${name}: only ${left} left.`);
 
-export const unsoldOf = (name, sold) => `${name}: ${sold === 0 ? 'none' : `only ${sold}`} sold and not yet refunded.`;
+export const unsoldOf = (name, sold) =>
+  `${name}: ${sold === 0 ? 'no sale' : `only ${counted(sold, 'sale')}`} left to refund.`;
 
 export const writeOffProblemOf = (name, left) => `${name}: nothing was written off. The stock has ${left} left.`;
 

@@ -158,7 +158,7 @@ describe.skipIf(command === undefined)('a till', { timeout: 300_000 }, () => {
   test('refunds a ticket only as often as it was sold, also on two tills', async () => {
     const shop = await openShop();
     const [ann, ben] = [await shop.openTill(), await shop.openTill()];
-    const unsold = 'Tea tasting ticket: none sold and not yet refunded.';
+    const unsold = 'Tea tasting ticket: no sale left to refund.';
     // A write-off is no sale.
     expect(await ann.stock('ticket', 'Write off', 1)).toBe('Tea tasting ticket: 1 written off.');
     await ann.mode('Refunds');
@@ -169,7 +169,7 @@ describe.skipIf(command === undefined)('a till', { timeout: 300_000 }, () => {
       await till.has('ticket', '1 left');
       await till.shows('#standing', 'Saved on 1 machine');
       await till.mode('Refunds');
-      expect(await till.tap('ticket', 'ticket')).toBe('Tea tasting ticket: only 1 sold and not yet refunded.');
+      expect(await till.tap('ticket', 'ticket')).toBe('Tea tasting ticket: only 1 sale left to refund.');
     }
 
     await shop.node.close();
