@@ -11,7 +11,7 @@ export function defineApp(program: Command): void {
     .addOption(
       new Option(
         '--template <name>',
-        'todo: a shared list; notes: rich text with cursors; team: sign-in and teams; shop: a till',
+        'todo: a shared list; notes: Markdown with cursors; team: sign-in and teams; shop: a till',
       )
         .choices(['todo', 'notes', 'team', 'shop'])
         .default('todo'),

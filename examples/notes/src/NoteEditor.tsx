@@ -1,65 +1,65 @@
-import { type ChainedCommands, Editor } from '@tiptap/core';
-import { Collaboration } from '@tiptap/extension-collaboration';
-import { CollaborationCaret } from '@tiptap/extension-collaboration-caret';
-import { StarterKit } from '@tiptap/starter-kit';
+/**
+ * The text of a note is Markdown in one flat `Y.Text`, where a line break is a character like any other. Editors that store a
+ * tree of paragraphs, such as TipTap, join two by copying one and deleting it, with what others have typed in it meanwhile.
+ */
+import { standardKeymap } from '@codemirror/commands';
+import { EditorView, keymap } from '@codemirror/view';
 import { useStore } from 'hearsay/react';
 import { HearsayProvider } from 'hearsay/yjs';
-import { useEffect, useRef, useState } from 'react';
+import { type RefObject, useEffect, useRef } from 'react';
+import { yCollab, yUndoManagerKeymap } from 'y-codemirror.next';
 import * as Y from 'yjs';
+import { convertTipTap } from './from-tiptap.ts';
+import { continueList, markdownStyles, TOOLS } from './markdown.ts';
 import { textKeyOf } from './schema.ts';
 import { me } from './user.ts';
 
-const TOOLS = [
-  { name: 'bold', label: 'Bold', toggle: (chain: ChainedCommands) => chain.toggleBold() },
-  { name: 'italic', label: 'Italic', toggle: (chain: ChainedCommands) => chain.toggleItalic() },
-  { name: 'heading', label: 'Heading', toggle: (chain: ChainedCommands) => chain.toggleHeading({ level: 2 }) },
-  { name: 'bulletList', label: 'List', toggle: (chain: ChainedCommands) => chain.toggleBulletList() },
-];
-
-export function NoteEditor({ id }: { id: string }) {
+export function NoteEditor({ id, editorRef }: { id: string; editorRef: RefObject<EditorView | null> }) {
   const store = useStore();
   const element = useRef<HTMLDivElement>(null);
-  const editor = useRef<Editor>(null);
-  const [active, setActive] = useState<string[]>([]);
 
   useEffect(() => {
     const doc = new Y.Doc();
     const provider = new HearsayProvider(store, textKeyOf(id), doc);
-    const created = new Editor({
-      element: element.current,
-      editorProps: { attributes: { role: 'textbox', 'aria-label': 'Text', 'aria-multiline': 'true' } },
+    convertTipTap(doc);
+    provider.on('synced', () => convertTipTap(doc));
+    provider.awareness.setLocalStateField('user', { ...me, colorLight: `${me.color}33` });
+    const text = doc.getText('text');
+    const editor = new EditorView({
+      parent: element.current!,
+      doc: text.toJSON(),
       extensions: [
-        // Collaboration has its own undo, which leaves the changes of others alone.
-        StarterKit.configure({ undoRedo: false }),
-        Collaboration.configure({ document: doc }),
-        CollaborationCaret.configure({ provider, user: me }),
+        yCollab(text, provider.awareness),
+        // The undo of Yjs leaves the changes of others alone.
+        keymap.of([...yUndoManagerKeymap, ...TOOLS, { key: 'Enter', run: continueList }, ...standardKeymap]),
+        markdownStyles,
+        EditorView.lineWrapping,
+        EditorView.contentAttributes.of({ 'aria-label': 'Text', spellcheck: 'true', autocapitalize: 'sentences' }),
       ],
-      onTransaction: ({ editor }) => setActive(TOOLS.map(({ name }) => name).filter((name) => editor.isActive(name))),
     });
-    editor.current = created;
+    editorRef.current = editor;
     return () => {
-      created.destroy();
+      editor.destroy();
       // This also stores the last changes and destroys the provider.
       doc.destroy();
     };
-  }, [store, id]);
+  }, [store, id, editorRef]);
 
   return (
     <>
       <div className="tools">
-        {TOOLS.map(({ name, label, toggle }) => (
+        {TOOLS.map(({ label, run }) => (
           <button
-            key={name}
-            aria-pressed={active.includes(name)}
+            key={label}
             // Keeps the focus in the editor, so that a phone's keyboard stays open.
             onMouseDown={(event) => event.preventDefault()}
-            onClick={() => editor.current && toggle(editor.current.chain().focus()).run()}
+            onClick={() => editorRef.current && run(editorRef.current)}
           >
             {label}
           </button>
         ))}
       </div>
-      <div ref={element} />
+      <div className="text" ref={element} />
     </>
   );
 }

@@ -1,4 +1,4 @@
-import type { StoreStatus } from 'hearsay';
+import type { LiveStatus } from 'hearsay/live';
 import { useStatus } from 'hearsay/react';
 
 export function Status() {
@@ -10,8 +10,10 @@ export function Status() {
   );
 }
 
-function describe({ failure, peers, sync, updateRequired }: StoreStatus) {
+function describe({ failure, needsAttention, peers, sync, updateRequired }: LiveStatus) {
   if (failure !== null) return ['bad', `Not saved: ${failure.message}`];
+  // The provider's notice shows that work.
+  if (needsAttention) return ['bad', 'Needs attention'];
   if (peers.targets.some(({ state }) => state === 'linked')) return ['good', sync === 'in sync' ? 'Synced' : 'Syncing'];
   if (updateRequired?.reason === 'member') return ['waiting', 'Update needed, saved on this device'];
   // The console says why the node refuses this page, and what to do.

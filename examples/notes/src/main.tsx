@@ -9,6 +9,10 @@ import { Update } from './Update.tsx';
 // `open` redeems an invitation. A link that is pasted into an open tab changes only the fragment, so the page must load again.
 addEventListener('hashchange', () => location.hash.includes('invite=') && location.reload());
 
+// The second click of a double click would add another note, or press the button that has moved under the pointer.
+const isRepeat = ({ detail, target }: MouseEvent) => detail > 1 && target instanceof HTMLButtonElement;
+addEventListener('click', (event) => isRepeat(event) && event.stopPropagation(), { capture: true });
+
 createRoot(document.getElementById('root')!).render(
   <StrictMode>
     <ErrorBoundary>

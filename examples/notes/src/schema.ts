@@ -6,7 +6,7 @@ export const TRASH_DAYS = 30;
 export const notes = defineCollection(
   'notes',
   { title: '' },
-  { isOrdered: true, documents: ['text'], trash: { retentionMs: TRASH_DAYS * 86_400_000 } },
+  { title: 'title', isOrdered: true, documents: ['text'], trash: { retentionMs: TRASH_DAYS * 86_400_000 } },
 );
 
 /** The text of a note is a Yjs document, so concurrent typing merges letter by letter. A purge erases it with the note. */

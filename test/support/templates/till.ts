@@ -101,7 +101,7 @@ export class Till {
   /** Types like a barcode scanner, wherever the focus is. The keys carry their times, so a busy machine adds no pause. */
   async scan(text: string): Promise<void> {
     const timestamp = (this.#scannedS = Math.max(this.#scannedS, Date.now() / 1_000) + 1);
-    for (const key of [...text, 'Enter']) {
+    for (const key of [...text.split(''), 'Enter']) {
       const typed = key === 'Enter' ? { text: '\r', windowsVirtualKeyCode: 13 } : { text: key };
       await this.#session.send('Input.dispatchKeyEvent', { type: 'keyDown', key, timestamp, ...typed });
     }
