@@ -32,6 +32,7 @@ import { outboxOf } from './storage/file-entries.ts';
 import { statingVersion } from '../platform/transport/app-version.ts';
 import type { LeafDial } from '../api/access/features.ts';
 import { persistUnsentWork } from './storage/persistence.ts';
+import { resumeUploads } from './storage/resume-uploads.ts';
 
 /**
  * Opens this browser's store `name`, creating it if needed, and starts to connect to the nodes in `join`. Resolves as
@@ -45,8 +46,11 @@ import { persistUnsentWork } from './storage/persistence.ts';
  *
  * If it throws, it holds no resources.
  */
-export function open(options: OpenOptions): Promise<Store> {
-  return openOn(PAGE, options);
+export async function open(options: OpenOptions): Promise<Store> {
+  const store = await openOn(PAGE, options);
+  const { name, storage } = checkOptions(options, null);
+  if (storage === null && options.space === undefined) void resumeUploads(store, name);
+  return store;
 }
 
 /** `testApp` passes a platform through which it watches the replicas. */

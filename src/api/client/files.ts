@@ -6,6 +6,7 @@ import type { Level, Page } from '../types/responses.ts';
 import { ClientError, keySegment, truncated } from './http.ts';
 import { type CallOptions, itemsOf, type PageOptions } from './requests.ts';
 import type { Sender } from './sender.ts';
+import { blobType } from '../../platform/system/media-types.ts';
 
 export interface RemoteFile extends FileDescription {
   readonly key: string;
@@ -129,7 +130,7 @@ export class RemoteFiles extends Opaque {
     const parts: Blob[] = [];
     for await (const chunk of download.chunks) parts.push(new Blob([chunk as Uint8Array<ArrayBuffer>]));
     const { name, type, storedMs } = download.info;
-    return new File(parts, name, { type, lastModified: storedMs });
+    return new File(parts, name, { type: blobType(type), lastModified: storedMs });
   }
 
   /**

@@ -51,6 +51,7 @@ import {
 } from './upload.ts';
 import { holdUnwritten } from './unwritten.ts';
 import type { FileAccess } from '../../api/access/features.ts';
+import { blobType } from '../../platform/system/media-types.ts';
 
 /** As long as a quorum waits. It covers a page that has just started to connect. */
 const TIMEOUT_MS = 5_000;
@@ -89,8 +90,7 @@ export interface PutOptions extends TransferOptions {
 const instances = new WeakMap<SpaceApi, Files>();
 
 /**
- * Returns the files of a store or a space, always as the same object. In a page, the first call resumes unfinished uploads, so make
- * it when the app starts. Throws `InvalidOption`.
+ * Returns the files of a store or a space, always as the same object. Throws `InvalidOption`.
  */
 export function filesOf(store: Store | Space, options: FilesOptions = {}): Files {
   const source = sourceOf(store);
@@ -402,8 +402,8 @@ export class Files extends Opaque {
   // ---------------------------------------------------------------- reading
 
   /**
-   * Returns the file, or undefined if `key` holds none. Throws `FileUnavailable`, `FileCorrupt`, `StorageClosed`, or the
-   * signal's reason.
+   * Returns the file, or undefined if `key` holds none. In a page, HTML, XML and SVG get the type
+   * `application/octet-stream`. Throws `FileUnavailable`, `FileCorrupt`, `StorageClosed`, or the signal's reason.
    */
   async get(key: string, options: ReadOptions = {}): Promise<File | undefined> {
     await this.#reload();
@@ -412,7 +412,7 @@ export class Files extends Opaque {
     // A browser keeps the bytes of a Blob outside the page's heap.
     const parts: Blob[] = [];
     for await (const block of this.#read(info, transferOf(options), false)) parts.push(new Blob([block as BlobPart]));
-    return new File(parts, info.name, { type: info.type, lastModified: info.storedMs });
+    return new File(parts, info.name, { type: blobType(info.type), lastModified: info.storedMs });
   }
 
   /** Like `get`, but fetches each part when it is read. The errors of the transfer come from the stream. */

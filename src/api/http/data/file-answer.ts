@@ -9,13 +9,7 @@ import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { CHUNK_BYTES, type FileDescription } from '../../../core/protocol/files.ts';
 import type { Contents } from '../../../runtime/files/stored-contents.ts';
 import type { Answer, Call } from '../route.ts';
-
-export const ANY_BYTES = 'application/octet-stream';
-
-/** One type, so that a browser cannot pick another from a list. */
-const MEDIA_TYPE = /^[\w.+-]+\/[\w.+-]+(; ?charset=[\w-]+)?$/;
-/** Pages, scripts and style sheets. A script or a worker is not confined by the sandbox of its own response. */
-const ACTIVE = /html|[/+]xml\b|xsl|script|\/css|wasm|^multipart\//i;
+import { servedType } from '../../../platform/system/media-types.ts';
 
 /** Throws `FileChanged`, `RangeInvalid`. `contentsOf` is called only if the response has contents. */
 export function fileAnswer(call: Call, description: FileDescription, contentsOf: () => Contents): Answer {
@@ -30,7 +24,7 @@ export function fileAnswer(call: Call, description: FileDescription, contentsOf:
     'accept-ranges': 'bytes',
     // A cache must ask again, so the token is checked for every use.
     'cache-control': 'private, no-cache',
-    'content-type': MEDIA_TYPE.test(type) && !ACTIVE.test(type) ? type : ANY_BYTES,
+    'content-type': servedType(type),
     'content-disposition': `attachment; filename*=UTF-8''${encodedName(name)}`,
     'content-security-policy': "sandbox; default-src 'none'",
   };

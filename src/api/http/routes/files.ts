@@ -7,7 +7,8 @@ import {
   fileTooLarge,
   LABEL_CHARS_MAX,
 } from '../../../core/protocol/files.ts';
-import { ANY_BYTES, fileAnswer } from '../data/file-answer.ts';
+import { ANY_BYTES } from '../../../platform/system/media-types.ts';
+import { fileAnswer } from '../data/file-answer.ts';
 import { limitOf, PAGE_PARAMETERS } from '../data/listing.ts';
 import { refuseOnLeaf, storedFilesOf, transferOf } from '../data/transfer.ts';
 import { levelOf, TIMEOUT_PARAMETER, WRITE_PARAMETERS, waitingOf, writing } from '../consistency-options.ts';

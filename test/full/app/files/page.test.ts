@@ -70,6 +70,28 @@ test('a file stored offline shows in every tab, and reaches others only once it 
   expect(await read(first, 'p/a')).toBe(digestOf(bytes));
 });
 
+test('a later visit uploads a stored file, although the app does not ask for files', async () => {
+  const { member, proxy, newTab } = await setUp();
+  proxy.cut();
+  const first = await newTab();
+  await filesOf(first).put('a', contentsOf(10));
+  await first.close();
+  proxy.mend();
+  await newTab();
+  await eventually(() => expect(member.has('a')).toBe(true));
+});
+
+test("a page gets no file with a type that could run scripts on the app's origin", async () => {
+  const files = filesOf(await (await setUp()).newTab());
+  const kept = ['image/png', 'application/vnd.openxmlformats-officedocument.wordprocessingml.document'];
+  const replaced = ['image/svg+xml', 'text/HTML', 'text/plain,text/html', 'application/unknown'];
+  for (const type of [...kept, ...replaced]) await files.put(type, contentsOf(10), { type });
+  vi.stubGlobal('location', { origin: 'http://localhost' });
+  later(() => vi.unstubAllGlobals());
+  for (const type of [...kept, ...replaced])
+    expect((await files.get(type))?.type).toBe(kept.includes(type) ? type : 'application/octet-stream');
+});
+
 test('offline, a replacement or a delete cancels the upload, and a later file of someone else wins', async () => {
   const { member, proxy, newTab, blockCount } = await setUp();
   proxy.cut();
