@@ -16,8 +16,7 @@ export function oidcOf(flags: OidcFlags): OidcOptions | OidcOptions[] | undefine
   const first = onlyProviderOf(flags);
   if (listed.length === 0) return first;
   if (first === undefined) return listed.map(parseProvider);
-  if (first.issuer !== undefined) return [{ ...first, keepUserIds: true }, ...listed.map(parseProvider)];
-  throw usageFailure('With --oidc-provider, --oidc-jwks-url needs --oidc-issuer.', 'Pass the claim iss of its tokens.');
+  return [{ ...first, keepUserIds: true }, ...listed.map(parseProvider)];
 }
 
 function parseProvider(text: string): OidcOptions {
@@ -36,14 +35,13 @@ function parseProvider(text: string): OidcOptions {
 function onlyProviderOf({ oidcIssuer, oidcAudience = [], oidcJwksUrl }: OidcFlags): OidcOptions | undefined {
   const [issuer, jwksUrl] = [oidcIssuer || undefined, oidcJwksUrl || undefined];
   const audience = oidcAudience.filter((each) => each !== '');
-  const hasProvider = (issuer ?? jwksUrl) !== undefined;
-  if (hasProvider && audience.length > 0) return { issuer, audience, jwksUrl };
-  if (hasProvider) {
+  if (issuer !== undefined && audience.length > 0) return { issuer, audience, jwksUrl };
+  if (issuer !== undefined) {
     throw usageFailure(
       'A sign-in provider requires --oidc-audience.',
       "Pass the claim aud of the provider's tokens for this app. Without it, tokens for any other app would work.",
     );
   }
-  if (audience.length > 0) throw usageFailure('--oidc-audience requires --oidc-issuer or --oidc-jwks-url.');
-  return undefined;
+  if (audience.length === 0 && jwksUrl === undefined) return undefined;
+  throw usageFailure('A sign-in provider requires --oidc-issuer.', 'Pass the claim iss of its tokens.');
 }

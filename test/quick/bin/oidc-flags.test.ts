@@ -25,5 +25,5 @@ test('beside it, the provider of --oidc-issuer keeps the ids of its users', () =
     { issuer: 'a', audience: ['y'], keepUserIds: true },
     { issuer: 'b', audience: ['x'] },
   ]);
-  expect(() => oidcOf({ ...flags, oidcJwksUrl: 'keys' })).toThrow('needs --oidc-issuer');
+  expect(() => oidcOf({ ...flags, oidcJwksUrl: 'keys' })).toThrow('requires --oidc-issuer');
 });

@@ -15,7 +15,7 @@ const KEYS_MAX = 100;
 type Document = Readonly<Record<string, unknown>>;
 
 /** Throws an error whose message is a sentence for the operator. */
-export async function fetchKeys({ issuer = '', jwksUrl }: OidcOptions, signal: AbortSignal): Promise<JWK[]> {
+export async function fetchKeys({ issuer, jwksUrl }: OidcOptions, signal: AbortSignal): Promise<JWK[]> {
   const url = jwksUrl ?? (await discover(issuer, signal));
   const { keys } = await fetchDocument(url, signal);
   if (!Array.isArray(keys)) throw new Error(`${url} is not a JSON Web Key Set.`);

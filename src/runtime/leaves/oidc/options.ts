@@ -6,10 +6,9 @@ import { isLoopbackHost } from '../../../platform/discovery/addresses.ts';
 export interface OidcOptions {
   /**
    * The provider's issuer, exactly as in the claim `iss` of its tokens. Its keys are found by OpenID Connect discovery.
-   * It must be an https URL, except on loopback. It may be omitted only with `jwksUrl`, and `iss` is then not checked.
-   * In a list of providers it is required.
+   * Without `jwksUrl`, it must be an https URL, except on loopback.
    */
-  readonly issuer?: string | undefined;
+  readonly issuer: string;
   /** A token's claim `aud` must contain this value, or one of these. Cognito's access tokens have it in `client_id`. */
   readonly audience: string | readonly string[];
   /** The URL of the provider's keys, in place of discovery. It must be https, except on loopback. */
@@ -57,7 +56,7 @@ type IdentifyResult = Identity | false | null | undefined | void;
 
 /** A member's copy of the provider's keys. */
 export interface ProviderStatus {
-  /** The issuer, or else the URL of the keys. */
+  /** The issuer. */
   readonly provider: string;
   readonly keyCount: number;
   /** When the keys were last fetched, as wall-clock time. Null if that has not happened since the node started. */
@@ -80,7 +79,7 @@ export function checkOidc(oidc: Providers): void {
     checkProvider(`oidc[${index}]`, provider);
     const { issuer } = provider;
     const isFirst = oidc.findIndex((other) => other.issuer === issuer) === index;
-    const isValid = issuer !== undefined && !issuer.includes('#') && isFirst;
+    const isValid = !issuer.includes('#') && isFirst;
     check(`oidc[${index}].issuer`, issuer, isValid, 'an issuer without "#" that is listed only once');
   }
   const [, second] = oidc.filter(({ keepUserIds }) => keepUserIds);
@@ -98,7 +97,7 @@ function checkProvider(option: string, oidc: OidcOptions): void {
     check(`${option}.issuer`, issuer, isSecureUrl(issuer) && !/[?#]/.test(issuer), `${SECURE_URL}, with no query`);
   } else {
     check(`${option}.jwksUrl`, jwksUrl, isSecureUrl(jwksUrl), SECURE_URL);
-    check(`${option}.issuer`, issuer, issuer === undefined || isName(issuer), "the claim iss of the provider's tokens");
+    check(`${option}.issuer`, issuer, isName(issuer), "the claim iss of the provider's tokens");
   }
   const audiences = [audience].flat();
   const expected = "the claim aud of the provider's tokens for this app, or a list of them";

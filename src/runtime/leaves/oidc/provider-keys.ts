@@ -51,8 +51,12 @@ export class ProviderKeys {
   }
 
   get status(): ProviderStatus {
-    const { issuer, jwksUrl = '' } = this.options;
-    return { provider: issuer ?? jwksUrl, keyCount: this.#keys.length, fetchedMs: this.#fetchedMs, error: this.#error };
+    return {
+      provider: this.options.issuer,
+      keyCount: this.#keys.length,
+      fetchedMs: this.#fetchedMs,
+      error: this.#error,
+    };
   }
 
   /** Fetches the keys, unless that was done too often. Never rejects. */

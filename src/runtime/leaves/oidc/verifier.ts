@@ -100,7 +100,7 @@ export class Verifier {
       );
     if (typeof typ !== 'string' || !TYPES.test(typ))
       throw refused('type', `It has typ ${quoted(typ)}. Send an ID token or an access token.`);
-    const keys = this.#providers.find(({ options: { issuer } }) => issuer === undefined || issuer === claims.iss);
+    const keys = this.#providers.find(({ options: { issuer } }) => issuer === claims.iss);
     if (keys !== undefined) return keys;
     const expected = this.#providers.map(({ options }) => quoted(options.issuer)).join(' or ');
     throw refused('issuer', `It has iss ${quoted(claims.iss)}, but this member expects ${expected}.`);

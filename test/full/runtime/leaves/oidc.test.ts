@@ -268,7 +268,7 @@ describe("the provider's keys", () => {
   test('a fetch that gets no response ends after 5 s', async () => {
     const jwksUrl = await serve(() => {});
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
-    const keys = new ProviderKeys({ jwksUrl, audience: 'x' }, null, silent);
+    const keys = new ProviderKeys({ issuer: 'i', jwksUrl, audience: 'x' }, null, silent);
     later(() => keys.close());
     vi.advanceTimersByTime(5_000);
     vi.useRealTimers();
@@ -312,7 +312,7 @@ describe("the provider's keys", () => {
     const pair = alg === 'ES256' ? generateKeyPairSync('ec', { namedCurve: 'P-256' }) : generateKeyPairSync('ed25519');
     const keys = [null, { kty: 'unknown' }, pair.publicKey.export({ format: 'jwk' })];
     const jwksUrl = await serve((_, response) => response.end(JSON.stringify({ keys })));
-    const member = await openMember(shared, { issuer: undefined, jwksUrl });
+    const member = await openMember(shared, { jwksUrl });
     const jwt = new SignJWT(decodeJwt(await shared.token('ann'))).setProtectedHeader({ alg });
     expect((await exchange(member, await jwt.sign(pair.privateKey))).status).toBe(200);
   });
@@ -337,6 +337,7 @@ describe("the provider's keys", () => {
 test.each<[string, object, OpenOptions?]>([
   ['oidc.issuer', { issuer: 'http://provider.invalid' }],
   ['oidc.issuer', { issuer: undefined }],
+  ['oidc.issuer', { issuer: undefined, jwksUrl: 'https://provider.invalid/keys' }],
   ['oidc.jwksUrl', { jwksUrl: 'http://provider.invalid/keys' }],
   ['oidc.audience', { audience: undefined }],
   ['oidc.audience', { audience: [] }],
