@@ -9,7 +9,7 @@ import { parseToken, type Token } from '../../platform/auth/token.ts';
 import { check } from '../../platform/system/checks.ts';
 import { portablePrimitives } from '../../platform/auth/portable-primitives.ts';
 
-export { SignIn, userOf } from '../../runtime/leaves/sign-in.ts';
+export { SignIn, userToOpen } from '../../runtime/leaves/sign-in.ts';
 export { checkAllSent, checkReturned, destroyStore } from '../../api/store/destroying.ts';
 export { destroyPage, guardViews } from '../storage/erase.ts';
 export { invitedToken } from './invitation.ts';

@@ -228,7 +228,7 @@ export class TabCoordinator {
   async begin(seal: typeof Seal | null): Promise<void> {
     // A leader's report replaces the shared options, so save this tab's own to send them later.
     const ownOptions = this.#options.json;
-    const { user, token, fetchToken } = this.#config;
+    const { fetchToken } = this.#config;
     if (seal && fetchToken) this.#signIn.joinRelay(seal);
     await this.#election.begin();
     await this.#location.moving;
@@ -236,7 +236,7 @@ export class TabCoordinator {
     while (!this.#hasBegun && this.failure === undefined)
       await new Promise<void>((resolve) => (this.#wakeBegin = resolve));
     if (this.failure !== undefined) throw this.failure;
-    seal?.userOf((this.host.context.observed as Observed).engine.store, this.#options.user, user, token?.claims.user);
+    seal?.userToOpen((this.host.context.observed as Observed).engine.store, this.#config, this.#options.user);
     // This also works if this tab has become the leader.
     await this.#following.ask('give', ownOptions);
     this.#maySupersede = true;

@@ -99,6 +99,21 @@ export function userOf(storage: OrderedStore, ...named: readonly (string | undef
   throw new HearsayError('UserMismatch', text, { wanted: other });
 }
 
+/**
+ * Like `userOf`, for the options of `open`. Whoever has a token that names nobody is not known to be the store's user, unless
+ * the option `user` says so.
+ */
+export function userToOpen(
+  storage: OrderedStore,
+  { user, token }: Pick<Config, 'user' | 'token'>,
+  ...others: readonly (string | undefined)[]
+): string | undefined {
+  const owner = userOf(storage, ...others, user, token?.claims.user);
+  if (owner === undefined || token === null || (user ?? token.claims.user) !== undefined) return owner;
+  const text = 'This store belongs to a user, but the token names none. Pass the option user, or use another store.';
+  throw new HearsayError('UserMismatch', text);
+}
+
 export interface SignInEvents {
   /** The function has returned a new token. If this throws, the token is not used, and the function is called again. */
   readonly renewing: (claims: TokenClaims) => void;
@@ -153,13 +168,13 @@ export class SignIn {
 
   /** Throws `UserMismatch`. */
   constructor(config: Config, storage: OrderedStore, primitives?: Primitives) {
-    const { token, user } = config;
+    const { token } = config;
     this.#config = config;
     this.#storage = storage;
     this.#primitives = primitives;
     this.#exchanges = savedIn(storage).exchanges;
     this.#token = token && this.#latest(token);
-    this.#user = userOf(storage, user, token?.claims.user);
+    this.#user = userToOpen(storage, config);
     this.#claims = token?.claims ?? (config.fetchToken && savedIn(storage).claims);
   }
 
@@ -250,9 +265,9 @@ export class SignIn {
     return () => void this.#followers.delete(follower);
   }
 
-  /** Throws `UserMismatch` if the storage of a space belongs to another user, or the function may yet name another. */
+  /** Throws `UserMismatch` if the storage of a space belongs to another user, or may do so because no token has named this one. */
   checkUser(storage: OrderedStore): void {
-    userOf(storage, this.#user ?? (this.#config.fetchToken && ''));
+    userOf(storage, this.#user ?? ((this.#config.fetchToken ?? this.#token) === null ? undefined : ''));
   }
 
   /** Marks the storage of a space as that of this store's user. */

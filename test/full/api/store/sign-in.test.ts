@@ -3,7 +3,7 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { HearsayError } from '../../../../crdts/errors/error.ts';
-import { issueToken } from '../../../../src/platform/auth/issuer.ts';
+import { createToken, issueToken } from '../../../../src/platform/auth/issuer.ts';
 import { parseToken } from '../../../../src/platform/auth/token.ts';
 import { filesOf } from '../../../../src/app/files/index.ts';
 import { generateKey, open, type OpenOptions, type Store, type TokenFunction } from '../../../../src/index.ts';
@@ -21,6 +21,8 @@ afterEach(() => void vi.useRealTimers());
 
 const key = generateKey();
 const tokenOf = (user: string, more: object = {}): string => issueToken(key, { user, write: [`${user}/`], ...more });
+const namelessOf = (user: string): string =>
+  createToken(key, { mode: 'write', prefixes: [`${user}/`], expiresMs: null }).text();
 const idOf = (token: string): string => parseToken(token).claims.id;
 const never: TokenFunction = () => new Promise(() => {});
 
@@ -214,11 +216,27 @@ test('a store keeps the claims and the user of its token, but not the token', as
   expect([stored.includes(token), stored.includes(secret), stored.includes(idOf(token))]).toEqual([false, false, true]);
   expect(await findingsInDir(dir)).toEqual([]);
 
-  for (const options of [{ token: tokenOf('b') }, { token: never, user: 'b' }, { token, user: 'b' }])
+  const nameless = namelessOf('a');
+  for (const options of [
+    { token: tokenOf('b') },
+    { token: nameless },
+    { token: never, user: 'b' },
+    { token, user: 'b' },
+  ])
     await expect(openLeaf({ dir, ...options })).rejects.toMatchObject({ code: 'UserMismatch' });
+  await (await openLeaf({ dir, token: nameless, user: 'a' })).close();
   const offline = await openLeaf({ dir, token: never, user: 'a' });
   await offline.register('a/k').set(1);
   expect(codeThrown(() => offline.register('b/k').set(1))).toBe('OutsideInterests');
+});
+
+test('a store without a user does not show what the next token does not cover', async () => {
+  const dir = temporaryDir();
+  const first = await openLeaf({ dir, token: namelessOf('a') });
+  await first.register('a/diary').set('private');
+  await first.close();
+  const second = await openLeaf({ dir, token: namelessOf('b') });
+  expect([...second.keys()]).toEqual([]);
 });
 
 describe('destroy', () => {
