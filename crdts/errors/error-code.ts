@@ -230,8 +230,8 @@ export type ErrorCode =
    */
   | 'OperationPending'
   /**
-   * A different HTTP request with this idempotency key was applied. This one wrote nothing.
-   * Remedy: Give each request its own key, and send the same body in a retry.
+   * A different write with this idempotency key or `operationId` was applied. This one wrote nothing.
+   * Remedy: Give each write its own key, and pass the same values in a retry.
    */
   | 'IdempotencyKeyReused'
   /**
