@@ -52,7 +52,8 @@ const SCRIPTS: Record<string, AppScript<Scripted>> = {
         { key: `notes/${random.int(1e9)}`, op: 'set', type: 'map', value: { task: random.pick(IDS), text: 'Hi' } },
       ]),
     ),
-  update: ({ collections, random }) => collections.tasks.update(random.pick(IDS), { title: 'Milk', votes: { add: 1 } }),
+  update: ({ collections, random }) =>
+    orRefused(collections.tasks.update(random.pick(IDS), { title: 'Milk', votes: { add: 1 } })),
 };
 
 export const scriptedApp = ({
