@@ -6,9 +6,9 @@ import type { Store } from '../../api/store/store.ts';
 /** Both do nothing with a document of another library. */
 export interface Recovery {
   /** Returns the text that the unsaved edits have inserted. */
-  passages(store: DocumentStore, key: string): string[];
+  readonly passages: (store: DocumentStore, key: string) => string[];
   /** Writes the unsaved edits again. Returns false if there are none. */
-  resubmit(store: Store | Space, key: string): boolean;
+  readonly resubmit: (store: Store | Space, key: string) => boolean;
 }
 
 /** `hearsay/yjs` and `hearsay/automerge` add theirs when they are imported. */

@@ -10,6 +10,7 @@ import { fakeLocalStorage } from '../../../support/browser/local-storage.ts';
 import { startDeadEnd } from '../../../support/network/valve.ts';
 import { openCluster } from '../../../support/features/spaces.ts';
 import { afterEachTidy, later, openStore, temporaryDir, until } from '../../../support/stores.ts';
+import { recoveries } from '../../../../src/app/documents/recovery.ts';
 import { HearsayProvider } from '../../../../src/app/documents/yjs.ts';
 import { openProxied } from '../../../support/features/files.ts';
 import { type Editor, LIBRARIES, type } from '../../../support/features/editors.ts';
@@ -81,6 +82,21 @@ describe.each(Object.entries(LIBRARIES))('%s', (name, library) => {
       expect([refusedText(ann), reopened.told]).toEqual([undefined, []]);
     },
   );
+
+  test('the notice can read the refused edits, and write them again', async () => {
+    const { arm, device } = await cluster();
+    const ann = await device();
+    const editor = open(ann);
+    arm();
+    await type(editor, 'one ');
+    await until(() => refusedActions(ann).get().length > 0);
+    editor.close();
+    expect([...recoveries].flatMap(({ passages }) => passages(ann, 'note'))).toEqual(['one ']);
+    expect([...recoveries].filter(({ resubmit }) => resubmit(ann, 'note'))).toHaveLength(1);
+    await refusedActions(ann).dismiss(refusedActions(ann).get()[0]?.id as string);
+    await ann.synced();
+    expect(read(await device())).toEqual(['one ', false]);
+  });
 
   test("a refused delete does not make another user's device restore the document", async () => {
     let isLocked = false;

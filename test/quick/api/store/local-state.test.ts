@@ -30,6 +30,10 @@ const CASES: { readonly [K in keyof LocalItems]: [LocalItems[K], Partial<StoredR
       reason: 'The row was deleted.',
     },
   ],
+  lost: [
+    { key, name, field: 'title', text: 'Tea' },
+    { id: `~lost-${name}`, fields: ['title'], value: encodeValue('Tea') },
+  ],
   orphan: [
     { key, name, reason: 'Gone.', digest: '12' },
     { id: `~${name}`, reason: 'Gone.', slot: '12' },
