@@ -155,6 +155,15 @@ const story = fc.array(sorts, { minLength: 1, maxLength: 2 }).chain((indexes) =>
   }),
 );
 
+/** A story may name a row that was never inserted. */
+function unlessMissing(write: () => unknown): void {
+  try {
+    write();
+  } catch (error) {
+    if ((error as { code?: string }).code !== 'NotFound') throw error;
+  }
+}
+
 test('an indexed query, its pages and its count equal those of a plain scan', { timeout: 600_000 }, async () => {
   vi.spyOn(console, 'warn').mockImplementation(() => {});
   const discard = vi.spyOn(IndexManager.prototype, 'discard');
@@ -167,8 +176,8 @@ test('an indexed query, its pages and its count equal those of a plain scan', { 
         const c = collection(store, plain);
         for (const each of writes) {
           const { id } = each;
-          if (each.type === 'delete') void c.delete(id);
-          else if (each.type === 'move') void (isOrdered && c.move(id, { after: null }));
+          if (each.type === 'delete') unlessMissing(() => c.delete(id));
+          else if (each.type === 'move') unlessMissing(() => isOrdered && c.move(id, { after: null }));
           else if (each.type === 'raw') {
             const register = store
               .map(`rows/${id}${each.name === 'votes' ? '/nested' : ''}`)
@@ -177,8 +186,9 @@ test('an indexed query, its pages and its count equal those of a plain scan', { 
             void (each.value === undefined
               ? register.delete()
               : register.set(each.value as Value, { ttlMs: each.ttlMs }));
-          } else if (store.map(`rows/${id}`).get('id') !== undefined) void c.update(id, each.values as never);
-          else void [c.delete(id), c.insert({ id, ...each.values } as never)];
+          } else if (store.map(`rows/${id}`).get('id') !== undefined)
+            unlessMissing(() => c.update(id, each.values as never));
+          else void [unlessMissing(() => c.delete(id)), c.insert({ id, ...each.values } as never)];
         }
       };
       const dir = temporaryDir();
