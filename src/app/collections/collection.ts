@@ -394,7 +394,7 @@ export class Collection<F extends Fields> extends Opaque {
   readonly update = (id: string, changes: Patch<F>, ...rest: []): Write => {
     refuseWriteOptions(rest.at(0));
     const target = this.targetOf(id);
-    const changed = this.#table.origins.changesIn(id, changes, () => this.#table.staleRow(id));
+    const changed = this.#table.origins.changesIn(id, changes, () => this.#table.lastRead(id));
     return this.#update(target, changes, updateEdits(this.definition, target, changed));
   };
 

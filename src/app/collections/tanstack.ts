@@ -16,7 +16,7 @@ import type { Write } from '../../runtime/node/write.ts';
 import type { AppStore } from '../../api/store/app-store.ts';
 import { localCollection } from './collection.ts';
 import type { Definition } from './schema/definition.ts';
-import { type Parts } from './schema/equality.ts';
+import type { Parts } from './schema/equality.ts';
 import { type Fields, type Input, type Patch, type Row, schemaOf } from './schema/fields.ts';
 import { without } from './reading/origins.ts';
 import { OptimisticRows } from './optimistic-rows.ts';

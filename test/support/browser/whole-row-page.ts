@@ -21,7 +21,8 @@ async function play() {
   const stale = await save('t', { ...form, tags: ['new'] });
   const unchanged = await save('t', { ...form, tags: ['new'] });
   const fresh = await save('t', { ...mine.get('t')!, title: 'Again', done: false });
-  const copied = await save('other', { ...fresh!, id: 'other' });
+  const other = { ...fresh!, id: 'other' };
+  const copied = await save('other', other);
   return { stale, unchanged, fresh, copied, keys: Object.keys(shown) };
 }
 

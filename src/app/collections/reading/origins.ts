@@ -4,21 +4,28 @@
  *
  * - In a browser, a row carries its origin under a symbol, which a spread copies. Rows in Node do not, because tests compare them
  *   deeply, and servers serialise them with libraries that refuse symbols.
- * - For a whole row without that symbol, it is the version that was read last. That can be newer than the true origin, but not older.
+ * - For a whole row without that symbol, it is the version that was read last. The true origin may be older. If the values suggest
+ *   that, they cannot be told from a deliberate change back, so the update fails once.
  *
  * The origin does not apply to a field that the app has written since. Otherwise it could not set the field back.
  */
 import { ID } from '../../../../crdts/rows/row-layout.ts';
 import { IS_BROWSER_BUILD } from '../../../platform/system/target.ts';
-import type { Column, Shape } from '../schema/column.ts';
+import type { Column } from '../schema/column.ts';
+import type { Definition } from '../schema/definition.ts';
 import { isPlain, isSame, keyOf, type Parts } from '../schema/equality.ts';
+import { invalidRow } from '../writing/edits.ts';
 
 const ORIGIN = Symbol('hearsay.origin');
-/** The writes to the rows that were written longest ago are forgotten beyond this number. */
-const WRITTEN_ROWS_MAX = 1_000;
+/** The histories of the rows that changed longest ago are forgotten beyond this number. */
+const HISTORIES_MAX = 10_000;
+/** Per row. Its oldest and its newest versions are kept. */
+const VERSIONS_MAX = 16;
+const OUTDATED =
+  'has changed since this copy of the row was read. Pass only the changed fields, or save again to replace it';
 
-interface Origin {
-  readonly row: Parts;
+interface Origin<Row = Parts> {
+  readonly row: Row;
   /** The number of updates before it was read. */
   readonly at: number;
 }
@@ -32,86 +39,133 @@ interface WrittenField {
   readonly elements: readonly unknown[] | undefined;
 }
 
-interface Written {
-  readonly fields: Map<string, WrittenField>;
+interface History {
+  readonly written: Map<string, WrittenField>;
+  /** Earlier versions that were read. One that the app no longer holds cannot be spread. */
+  versions: Origin<WeakRef<Parts>>[];
   /** The number of updates before the row was last read. */
   readAt: number;
+  /** The `#turn` of that read. */
+  readIn: object | undefined;
+}
+
+export interface LastRead {
+  readonly row: Parts;
+  /** False if it is known to be the current version. */
+  readonly mayBeStale: boolean;
 }
 
 export class Origins {
-  readonly #columns: Shape['columns'];
+  readonly #definition: Definition;
+  readonly #afterTurn: (end: () => void) => void;
   #updateCount = 0;
+  /** Stands for the running code, once that has read a row. */
+  #turn: object | undefined;
   /** By row id, the latest last. */
-  readonly #written = new Map<string, Written>();
+  readonly #histories = new Map<string, History>();
 
-  constructor({ columns }: Pick<Shape, 'columns'>) {
-    this.#columns = columns;
+  /** `afterTurn` calls back once the code that has asked for a row has got it and run. */
+  constructor(definition: Definition, afterTurn: (end: () => void) => void) {
+    this.#definition = definition;
+    this.#afterTurn = afterTurn;
   }
 
   /** Call with each row that was just decoded, before it is frozen. */
-  mark(row: Parts): void {
+  readonly mark = (row: Parts): void => {
     if (!IS_BROWSER_BUILD) return;
     const at = this.#updateCount;
     (row as { [ORIGIN]?: Carrier })[ORIGIN] = (asker) => (asker === this ? { row, at } : undefined);
-  }
+  };
 
   /** Call when a reader gets the current version of a row. */
   noteRead(id: string): void {
-    const written = this.#written.get(id);
-    if (written !== undefined) written.readAt = this.#updateCount;
+    const history = this.#histories.get(id);
+    if (history === undefined) return;
+    if (this.#turn === undefined) this.#afterTurn(() => (this.#turn = undefined));
+    history.readAt = this.#updateCount;
+    history.readIn = this.#turn ??= {};
   }
 
-  /**
-   * Returns the part of an update's argument that its caller has changed. `staleRow` returns the version that was read last, if that is no
-   * longer the current one.
-   */
-  changesIn(id: string, values: object, staleRow: () => Parts | undefined): object {
+  /** Call with a version that was read, at the latest before a newer one is. */
+  noteVersion(id: string, row: Parts): void {
+    const { versions, readAt } = this.#historyOf(id);
+    if (versions.push({ row: new WeakRef(row), at: readAt }) > VERSIONS_MAX) versions.splice(VERSIONS_MAX / 2, 1);
+  }
+
+  #historyOf(id: string): History {
+    const known = this.#histories.get(id);
+    const history = known ?? { written: new Map(), versions: [], readAt: this.#updateCount, readIn: undefined };
+    // Removing the oldest entry of a map again and again takes linear time, so half of them go at once.
+    if (known === undefined && this.#histories.size === HISTORIES_MAX)
+      for (const old of [...this.#histories.keys()].slice(0, HISTORIES_MAX / 2)) this.#histories.delete(old);
+    this.#histories.delete(id);
+    this.#histories.set(id, history);
+    return history;
+  }
+
+  /** Returns the part of an update's argument that its caller has changed. Throws `InvalidRow`. */
+  changesIn(id: string, values: object, lastRead: () => LastRead | undefined): object {
     if (!isPlain(values)) return values;
-    const origin = this.#originOf(id, values, staleRow);
-    const changes = origin === undefined ? values : this.#since(origin, id, values);
-    this.#noteWritten(id, values, changes);
+    const history = this.#historyOf(id);
+    const origin = this.#originOf(id, values, history, lastRead);
+    const changes = origin === undefined ? values : this.#since(origin, values, history);
+    const at = ++this.#updateCount;
+    for (const name of Object.keys(changes)) {
+      const [type, value] = [this.#definition.columns.get(name)?.type, values[name]];
+      // Additions and removals merge with a copy's changes, as those of others do.
+      if (type === undefined || (type !== 'register' && isPlain(value))) continue;
+      history.written.set(name, { at, elements: type === 'set' && Array.isArray(value) ? [...value] : undefined });
+    }
     return changes;
   }
 
-  #originOf(id: string, values: Parts, staleRow: () => Parts | undefined): Origin | undefined {
+  #originOf(id: string, values: Parts, history: History, lastRead: () => LastRead | undefined): Origin | undefined {
     const carrier = (values as { [ORIGIN]?: Carrier })[ORIGIN];
     if (carrier !== undefined) {
       const origin = carrier(this);
       return origin?.row[ID] === id ? origin : undefined;
     }
+    const { row, mayBeStale } = (values[ID] === id && lastRead()) || {};
     // A form that has been through JSON lacks the fields that are undefined.
-    const row = values[ID] === id ? staleRow() : undefined;
     if (row === undefined || Object.keys(row).some((name) => row[name] !== undefined && !(name in values)))
       return undefined;
+    this.#refuseOlder(values, row, history);
     // A server may be sent a row that another has shown. If that equals an old version, it sets something back.
-    return isSame(values, row) ? undefined : { row, at: this.#written.get(id)?.readAt ?? 0 };
+    return mayBeStale && !isSame(values, row) ? { row, at: history.readAt } : undefined;
   }
 
-  #since({ row, at }: Origin, id: string, values: Parts): Parts {
-    const written = this.#written.get(id)?.fields;
+  /** Throws if `values` take back what others have changed before `latest`, and have nothing of it. */
+  #refuseOlder(values: Parts, latest: Parts, history: History): void {
+    const names = [...this.#definition.columns.keys()];
+    const isFresh = history.readIn !== undefined && history.readIn === this.#turn;
+    // A change of a single field is a toggle.
+    if (isFresh || names.filter((name) => !isSame(values[name], latest[name])).length < 2) return;
+    for (const { row: held, at } of history.versions) {
+      const row = held.deref() ?? latest;
+      const theirs = names.filter((name) => !isSame(row[name], latest[name]) && !writtenSince(history, name, at));
+      const reverted = theirs.filter((name) => isSame(values[name], row[name]));
+      if (reverted.length === 0 || theirs.some((name) => isSame(values[name], latest[name]))) continue;
+      history.versions = [];
+      throw invalidRow(
+        this.#definition,
+        reverted.map((field) => ({ field, message: OUTDATED })),
+      );
+    }
+  }
+
+  #since({ row, at }: Origin, values: Parts, history: History): Parts {
     const changes = Object.entries(values).flatMap(([name, value]) => {
-      const column = this.#columns.get(name);
-      if (column === undefined) return [[name, value]];
-      const last = written?.get(name);
-      const change = changeOf(column, value, row[name], last !== undefined && last.at > at ? last : undefined);
+      const column = this.#definition.columns.get(name);
+      const change = column === undefined ? value : changeOf(column, value, row[name], writtenSince(history, name, at));
       return change === UNCHANGED ? [] : [[name, change]];
     });
     return Object.fromEntries(changes);
   }
+}
 
-  #noteWritten(id: string, values: Parts, changes: Parts): void {
-    const written = this.#written.get(id) ?? { fields: new Map(), readAt: this.#updateCount };
-    const at = ++this.#updateCount;
-    for (const name of Object.keys(changes)) {
-      const [type, value] = [this.#columns.get(name)?.type, values[name]];
-      // Additions and removals merge with a copy's changes, as those of others do.
-      if (type === undefined || (type !== 'register' && isPlain(value))) continue;
-      written.fields.set(name, { at, elements: type === 'set' && Array.isArray(value) ? [...value] : undefined });
-    }
-    this.#written.delete(id);
-    this.#written.set(id, written);
-    if (this.#written.size > WRITTEN_ROWS_MAX) this.#written.delete(this.#written.keys().next().value!);
-  }
+function writtenSince({ written }: History, name: string, at: number): WrittenField | undefined {
+  const last = written.get(name);
+  return last !== undefined && last.at > at ? last : undefined;
 }
 
 const UNCHANGED = Symbol();

@@ -17,7 +17,6 @@ import { share } from '../../live/sharing.ts';
 import type { Column, Shape } from '../schema/column.ts';
 import { keyOf } from '../schema/equality.ts';
 import { fieldsIn, type FieldValues } from './field-values.ts';
-import type { Origins } from './origins.ts';
 import type { Readings } from './readings.ts';
 import { describe, isValid, type Issue, validate } from '../schema/validation.ts';
 import { outputIn } from '../schema/row-defaults.ts';
@@ -110,7 +109,7 @@ export class RowReader {
     id: string,
     records: RowRecords,
     previous: StoredRow | undefined,
-    origins?: Origins,
+    onDecoded?: (row: AnyRow) => void,
   ): StoredRow | 'leftovers' | undefined {
     try {
       const next = readStored(records.map, () => {
@@ -118,7 +117,7 @@ export class RowReader {
         return fields && this.decode(id, fields);
       });
       if (typeof next !== 'object') return next;
-      if (next.row !== undefined) origins?.mark(next.row);
+      if (next.row !== undefined) onDecoded?.(next.row);
       return shared(previous, next);
     } catch (error) {
       const problem = { id, issues: [{ field: '', message: (error as Error).message }], stored: {} };

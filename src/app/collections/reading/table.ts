@@ -14,7 +14,7 @@ import type { Follow } from '../../live/live.ts';
 import type { Definition } from '../schema/definition.ts';
 import { Leftovers } from '../writing/leftovers.ts';
 import { parentsOf } from '../relations/parents.ts';
-import { Origins } from './origins.ts';
+import { type LastRead, Origins } from './origins.ts';
 import { Readings } from './readings.ts';
 import { canHave, mapOf, missingFor } from '../relations/relations.ts';
 import { rowAt, rowsUnder } from './row-records.ts';
@@ -64,7 +64,7 @@ export class Table {
   constructor(hub: Hub, definition: Definition) {
     this.hub = hub;
     this.definition = definition;
-    this.origins = new Origins(definition);
+    this.origins = new Origins(definition, (end) => queueMicrotask(end));
     this.prefix = keysPrefix(`${definition.name}/`);
     this.#records = { entries: (path) => hub.source.entries(path), nowMs: () => Date.now() };
     this.#cursor = new Cursor(hub, this.prefix);
@@ -127,14 +127,16 @@ export class Table {
     return stored;
   }
 
-  /** Returns the version of a row that was read last, if it has changed since. That does not count as a read. */
-  staleRow(id: string): AnyRow | undefined {
+  /** Returns the version of a row that was read last. That does not count as a read. */
+  lastRead(id: string): LastRead | undefined {
     const known = this.#known(id);
     const row = this.#lastRead.get(id) ?? known?.row;
-    return row === undefined || row === this.#read(id, known)?.row ? undefined : row;
+    return row && { row, mayBeStale: row !== this.#read(id, known)?.row };
   }
 
   #noteRead(id: string): void {
+    const earlier = this.#lastRead.get(id);
+    if (earlier !== undefined) this.origins.noteVersion(id, earlier);
     this.#lastRead.delete(id);
     this.origins.noteRead(id);
   }
@@ -243,7 +245,7 @@ export class Table {
   }
 
   #decode(id: string, records: RowRecords, previous: StoredRow | undefined): StoredRow | undefined {
-    const row = this.#reader.read(id, records, previous, this.origins);
+    const row = this.#reader.read(id, records, previous, this.origins.mark);
     if (typeof row !== 'object') this.#forget(id);
     if (row === 'leftovers') {
       this.#leftovers.add(records.map);

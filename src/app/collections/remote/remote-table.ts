@@ -8,6 +8,7 @@ import { ID, isId, ORDER, suffixOf, TRASHED } from '../../../../crdts/rows/row-l
 import type { Value } from '../../../../crdts/encoding/value.ts';
 import { share } from '../../live/sharing.ts';
 import { withOwnSignal } from '../../../platform/system/abort.ts';
+import { soon } from '../../../platform/system/timers.ts';
 import type { Definition, Reference } from '../schema/definition.ts';
 import { type FieldValues, fieldValues } from '../reading/field-values.ts';
 import { type Target, withCleared } from '../writing/edits.ts';
@@ -65,7 +66,7 @@ export class RemoteTable {
   constructor(definition: Definition, shows: 'shown' | 'stored' = 'shown') {
     const { columns } = definition;
     this.#shows = shows;
-    this.#origins = new Origins(definition);
+    this.#origins = new Origins(definition, soon);
     this.#definition = definition;
     this.#shape = { columns, trash: definition.trash };
     this.#prefix = `${definition.name}/`;
@@ -87,13 +88,16 @@ export class RemoteTable {
 
   async get(rows: RemoteRows, id: string, options?: ReadOptions): Promise<AnyRow | undefined> {
     const [stored] = await this.#shown(rows, [await this.#fetch(rows, id, options)], options);
-    if (stored?.row !== undefined) this.#remember(id, snapshotOfRow(stored.row));
-    return stored?.row;
+    if (stored?.row === undefined) return undefined;
+    this.#remember(id, snapshotOfRow(stored.row));
+    this.#origins.noteVersion(id, stored.row);
+    return stored.row;
   }
 
   /** Like `Origins.changesIn`. It knows only the versions that `get` has returned, so that a query holds no rows. */
   changesIn(id: string, values: object): object {
-    return this.#origins.changesIn(id, values, () => this.#remembered.get(id));
+    const row = this.#remembered.get(id);
+    return this.#origins.changesIn(id, values, () => row && { row, mayBeStale: true });
   }
 
   /** Returns those of the rows that exist and may be read. */

@@ -100,7 +100,7 @@ test('a hook lists a conflict, a new value resolves it, and an invalid one is re
   expect(renderToString(createElement(StoreProvider, { store: leaf }, createElement(Title)))).toContain('mate,tea');
   expect(codeThrown(() => ann.resolve('a', { title: 1 as never }))).toBe('InvalidRow');
   await ann.resolve('a', { title: 'both' });
-  await ann.resolve('none', { title: 'both' });
+  expect(codeThrown(() => ann.resolve('none', { title: 'both' }))).toBe('NotFound');
   expect([ann.get('a')?.title, ann.conflicts('a').get(), ann.conflicts('none').get()]).toEqual(['both', {}, {}]);
   expect(ann.get('none')).toBeUndefined();
 });

@@ -531,7 +531,7 @@ test('saving a row that was read earlier does not transform its values again', a
   await collection(store, tasks).update('a', { price: 3 });
   // After this read, the old price counts as a change.
   await rows.get('a');
-  await rows.update('a', { ...row, title: 'milk' });
+  await rows.update('a', { ...row });
   expect((await rows.get('a'))?.price).toBe(200);
 });
 

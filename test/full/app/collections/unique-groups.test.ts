@@ -97,7 +97,7 @@ describe.each([
     await expect(async () => rows.update('b0', { hall: 'A' })).rejects.toThrow(`hall: ${TAKEN}`);
     for (const seat of [0, undefined])
       await expect(async () => rows.update('a1', { seat })).rejects.toThrow(`seat: ${TAKEN}`);
-    await rows.update('absent', { hall: 'A', seat: 1 });
+    await expect(async () => rows.update('absent', { hall: 'A', seat: 1 })).rejects.toThrow('has no row absent');
     await rows.update('b0', { hall: 'A', seat: 2 });
     expect(local.getBy({ seat: 2, hall: 'A' })?.id).toBe('b0');
     expect((await collection(client, definition).getBy({ seat: 2, hall: 'A' }))?.id).toBe('b0');

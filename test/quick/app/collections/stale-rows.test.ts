@@ -1,4 +1,5 @@
 /** A write from a row that is out of date, or to one that is missing, loses nobody's work. */
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
 import { Client } from '../../../../src/api/client/index.ts';
 import { refusedActions } from '../../../../src/app/accounts/index.ts';
@@ -43,21 +44,39 @@ describe.each(['store', 'client'])('a whole row that is saved through a %s', (wa
   });
 
   test('can set back a change that was read', async () => {
-    const { mine, theirs } = await openForm();
-    await mine.update('t', { ...(await mine.get('t'))!, done: false, title: 'Again' });
-    expect(theirs.get('t')).toMatchObject({ title: 'Again', done: false, votes: 3 });
+    const { mine, theirs, row } = await openForm();
+    const read = mine.get('t');
+    const fresh = read instanceof Promise ? await read : read;
+    await mine.update('t', { ...fresh, done: false, votes: 0, tags: row.tags, left: { add: 1 }, title: 'Again' });
+    expect(theirs.get('t')).toEqual({ ...row, title: 'Again' });
   });
 
-  test('reverts a change that was read since its copy (F180)', async () => {
+  test('fails once if a newer version has been read, because it may also mean to set that back', async () => {
     const { mine, theirs, row } = await openForm();
     await mine.get('t');
+    await nextTurn();
+    const save = async () => void (await mine.update('t', { ...row, left: 5, title: 'Mend' }));
+    await expect(save()).rejects.toMatchObject({
+      code: 'InvalidRow',
+      message: expect.stringContaining('done: has changed'),
+    });
+    expect(theirs.get('t')).toMatchObject({ title: 'Roof', done: true });
     await mine.update('t', { ...row, left: 4, title: 'Mend' });
     expect(theirs.get('t')).toMatchObject({ title: 'Mend', done: false });
   });
 
+  test('can set back a change in a later turn, if it has another from the same version', async () => {
+    const { mine, theirs, row } = await openForm();
+    const fresh = (await mine.get('t'))!;
+    await nextTurn();
+    await mine.update('t', { ...fresh, done: row.done, title: 'Again' });
+    expect(theirs.get('t')).toMatchObject({ title: 'Again', done: false, votes: 3 });
+  });
+
   test('does not decide for an update that names its fields', async () => {
     const { mine, theirs } = await openForm();
-    await mine.update('t', { id: 't', done: false, title: 'Again' });
+    const values = { id: 't', done: false, title: 'Again' };
+    await mine.update('t', values);
     expect(theirs.get('t')).toMatchObject({ title: 'Again', done: false, votes: 3 });
   });
 });
