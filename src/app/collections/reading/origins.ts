@@ -5,7 +5,8 @@
  * - In a browser, a row carries its origin under a symbol, which a spread copies. Rows in Node do not, because tests compare them
  *   deeply, and servers serialise them with libraries that refuse symbols.
  * - For a whole row without that symbol, it is the version that was read last. The true origin may be older. If the values suggest
- *   that, they cannot be told from a deliberate change back, so the update fails once.
+ *   that, they cannot be told from a deliberate change back, so the update fails once. It may also be newer, as when another
+ *   server has shown the row. So a changed counter keeps its number: the difference might count the additions of others again.
  *
  * The origin does not apply to a field that the app has written since. Otherwise it could not set the field back.
  */
@@ -28,6 +29,7 @@ interface Origin<Row = Parts> {
   readonly row: Row;
   /** The number of updates before it was read. */
   readonly at: number;
+  readonly isGuessed?: boolean;
 }
 
 /** A function, because the frameworks' proxies and deep copies leave one as it is. */
@@ -131,7 +133,7 @@ export class Origins {
       return undefined;
     this.#refuseOlder(values, row, history);
     // A server may be sent a row that another has shown. If that equals an old version, it sets something back.
-    return mayBeStale && !isSame(values, row) ? { row, at: history.readAt } : undefined;
+    return mayBeStale && !isSame(values, row) ? { row, at: history.readAt, isGuessed: true } : undefined;
   }
 
   /** Throws if `values` take back what others have changed before `latest`, and have nothing of it. */
@@ -153,10 +155,10 @@ export class Origins {
     }
   }
 
-  #since({ row, at }: Origin, values: Parts, history: History): Parts {
+  #since(origin: Origin, values: Parts, history: History): Parts {
     const changes = Object.entries(values).flatMap(([name, value]) => {
       const column = this.#definition.columns.get(name);
-      const change = column === undefined ? value : changeOf(column, value, row[name], writtenSince(history, name, at));
+      const change = column === undefined ? value : changeOf(column, value, origin, history);
       return change === UNCHANGED ? [] : [[name, change]];
     });
     return Object.fromEntries(changes);
@@ -170,10 +172,10 @@ function writtenSince({ written }: History, name: string, at: number): WrittenFi
 
 const UNCHANGED = Symbol();
 
-/** `written` is what the app has given for the field since it was `read`. */
-function changeOf({ type }: Column, value: unknown, read: unknown, written?: WrittenField): unknown {
+function changeOf({ name, type }: Column, value: unknown, { row, at, isGuessed }: Origin, history: History): unknown {
+  const [read, written] = [row[name], writtenSince(history, name, at)];
   if (written === undefined && isSame(value, read)) return UNCHANGED;
-  if (type === 'counter' && written === undefined && Number.isSafeInteger(value))
+  if (type === 'counter' && !isGuessed && written === undefined && Number.isSafeInteger(value))
     return { add: (value as number) - (read as number) };
   if (type !== 'set' || !Array.isArray(value) || !Array.isArray(read)) return value;
   // The earlier write may have failed, so the set may have either content.

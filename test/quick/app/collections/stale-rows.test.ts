@@ -31,9 +31,16 @@ describe.each(['store', 'client'])('a whole row that is saved through a %s', (wa
   test('writes only what differs from the row that was read', async () => {
     const { mine, theirs, row } = await openForm();
     await mine.get('other');
-    await mine.update('t', { ...row, title: 'Mend', votes: row.votes + 1, tags: ['home', 'new'] });
+    await mine.update('t', { ...row, title: 'Mend', votes: { add: 1 }, tags: ['home', 'new'] });
     const tags = ['home', 'new', 'urgent'];
     expect(theirs.get('t')).toEqual({ id: 't', title: 'Mend', done: true, votes: 4, tags, left: 4 });
+  });
+
+  test('does not count additions again if it was read elsewhere, and later', async () => {
+    const { mine, theirs } = await openForm();
+    const posted = structuredClone(theirs.get('t')!);
+    await mine.update('t', { ...posted, title: 'Mend' });
+    expect(theirs.get('t')).toEqual({ ...posted, title: 'Mend' });
   });
 
   test('can be saved again, also to take a change back', async () => {
