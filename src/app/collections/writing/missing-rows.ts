@@ -4,7 +4,7 @@
  *     the row is                          update                          delete, move
  *     in the trash                        kept, and listed as unsaved     nothing
  *     purged, or absent after catching up NotFound                        nothing
- *     absent, and may still arrive        NotFound                        NotFound
+ *     absent, and may exist elsewhere     NotFound                        NotFound
  *
  * So an update has the same result whether the delete arrives just before it or just after.
  */
@@ -15,6 +15,7 @@ import { namesOf, ofKind } from '../../../../crdts/records/record.ts';
 import type { Edit } from '../../../../crdts/records/records.ts';
 import { replaceChunks } from '../../../../crdts/types/chunks.ts';
 import { ID_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
+import { coversKey } from '../../../core/cluster/prefixes.ts';
 import { deletionsHiding, hasBeenRow } from '../../../core/schema/deleting.ts';
 import type { Table } from '../reading/table.ts';
 import { noRow } from './edits.ts';
@@ -45,6 +46,7 @@ function mayArrive(table: Table, id: string): boolean {
   const map = table.pathOf(id);
   // A tombstone shows that the row has been here.
   if (hasBeenRow(source.access, keyPrefixOf(map)) || source.access.entries(map + ID_SUFFIX).length > 0) return false;
+  if (!coversKey(source.shared.replica?.interests ?? null, `${table.definition.name}/${id}`)) return true;
   const { catchUp, isReady, peers } = source.store.status();
   if (catchUp === undefined) return !isReady;
   // A leaf that was never given a member has all that there is.

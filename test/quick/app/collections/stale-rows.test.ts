@@ -105,6 +105,13 @@ describe('a write to a missing row', () => {
     await expect(leaf.close()).rejects.toMatchObject({ code: 'WritesUnsent' });
   });
 
+  test('throws on a leaf that does not hold the row', async () => {
+    const join = [String((await newMember()).address)];
+    const leaf = await openStore({ storage: 'memory', role: 'leaf', join, interests: ['notes/'] });
+    await eventually(() => expect(leaf.status().catchUp?.state).toBe('caught up'));
+    expect(codeThrown(() => collection(leaf, tasks).delete('t'))).toBe('NotFound');
+  });
+
   test('is harmless as a delete, and throws as an update, where no row can arrive', async () => {
     const leaf = await newLeaf((await newMember()).address);
     await eventually(() => expect(leaf.status().catchUp?.state).toBe('caught up'));
