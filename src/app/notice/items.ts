@@ -92,7 +92,9 @@ export function lostItems(lost: LostTexts, texts: NoticeTexts): Item[] {
   return lost.all.map((item) => {
     const describe = (): Description => {
       const field = lost.fieldOf(item);
-      const message = fill(texts.replaced, { name: (field && titleOf(place, field.definition, field.id)) ?? item.key });
+      const message = fill(texts.replaced, {
+        name: (field && (titleOf(place, field.definition, field.id) ?? field.definition.name)) ?? item.key,
+      });
       const rows = field && localCollection(place, field.definition);
       if (field === undefined || rows?.get(field.id) === undefined) return { message, text: item.text, actions: [] };
       const run = async (): Promise<void> => {
