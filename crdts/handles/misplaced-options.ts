@@ -15,3 +15,10 @@ export function refuseWriteOptions(argument: unknown): void {
   const text = `This call has no option ${option}. Write through store.with({ ${name}: … }) instead.`;
   throw new HearsayError('InvalidOption', text, { option });
 }
+
+/** The opposite mistake, in a write over HTTP. Throws `InvalidOption`. */
+export function refuseOperationId(options: object): void {
+  if (Reflect.get(options, 'operationId') === undefined) return;
+  const text = 'A write over HTTP has no option operationId. Pass idempotencyKey instead.';
+  throw new HearsayError('InvalidOption', text, { option: 'operationId' });
+}

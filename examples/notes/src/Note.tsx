@@ -1,4 +1,5 @@
 import type { EditorView } from '@codemirror/view';
+import { refusedActions } from 'hearsay/accounts';
 import { useCollection, useField, useLive, usePresence, useRow, useStatus, useStore } from 'hearsay/react';
 import { HearsayProvider } from 'hearsay/yjs';
 import { useRef, useState } from 'react';
@@ -31,6 +32,11 @@ export function Note({ id, onChoose }: { id: string; onChoose: (id: string) => v
     doc.getText('text').insert(0, editorRef.current?.state.doc.toString() ?? '');
     // This stores the text.
     doc.destroy();
+    // The copy has the work that the delete had left unsaved.
+    const unsaved = refusedActions(store, [notes]);
+    for (const { id: item, rows, documents } of unsaved.get())
+      if (rows.some((row) => row.id === id) || documents.some(({ key }) => key === textKeyOf(id)))
+        void unsaved.dismiss(item);
     onChoose(copy.id);
   }
 

@@ -1,4 +1,5 @@
 /** Sends several operations in one request, which the node applies atomically (src/api/http/routes/batch.ts). */
+import { refuseOperationId } from '../../../crdts/handles/misplaced-options.ts';
 import type { FieldEdit } from '../../../crdts/rows/row-layout.ts';
 import type { Value } from '../../../crdts/encoding/value.ts';
 import { toJson } from '../http/json.ts';
@@ -68,8 +69,10 @@ export interface RowOperation {
 export async function sendBatch(
   requests: Requests,
   operations: readonly BatchOperation[],
-  { w, sloppy, timeoutMs, idempotencyKey, signal }: WriteOptions = {},
+  options: WriteOptions = {},
 ): Promise<Written> {
+  refuseOperationId(options);
+  const { w, sloppy, timeoutMs, idempotencyKey, signal } = options;
   const send = (body: readonly JsonOperation[], turn = requests): Promise<Written> =>
     turn.ask<Written>('POST', '/v1/batch', {
       query: { w, sloppy, timeoutMs },

@@ -2,6 +2,7 @@
  * Handles for values on a remote node. They mirror the library's handles (crdts/handles/handles.ts), but each call is a
  * request. Reads return promises. A write resolves once it is durable on the node, or on `w` members.
  */
+import { refuseOperationId } from '../../../crdts/handles/misplaced-options.ts';
 import { Opaque } from '../../../crdts/handles/opaque.ts';
 import type { TakeOptions } from '../../../crdts/stocks/stock.ts';
 import { fromAnswer, type Json, toJson } from '../http/json.ts';
@@ -126,10 +127,12 @@ export async function write<Answer extends Written>(
   requests: Requests,
   { key, fields }: Address,
   method: string,
-  { w, sloppy, timeoutMs, idempotencyKey, signal }: WriteOptions = {},
+  options: WriteOptions = {},
   query: Query = {},
   body?: object,
 ): Promise<Answer> {
+  refuseOperationId(options);
+  const { w, sloppy, timeoutMs, idempotencyKey, signal } = options;
   return requests.ask<Answer>(method, `/v1/keys/${keySegment(key)}`, {
     query: { field: fields, w, sloppy, timeoutMs, ...query },
     headers: idempotencyKey === undefined ? {} : { 'idempotency-key': idempotencyKey },

@@ -39,7 +39,7 @@ export function momentFrom(text: string, type: string, before: Date | undefined)
   return new Date(keepsTime ? text + localText(before).slice(PARTS[type]![1]) : text);
 }
 
-const isDay = (moment: Date): boolean => +moment % DAY_MS === 0;
+export const isDay = (moment: Date): boolean => +moment % DAY_MS === 0;
 
 const localText = (moment: Date): string =>
   new Date(+moment - moment.getTimezoneOffset() * 60_000).toISOString().slice(0, -1);

@@ -133,9 +133,10 @@ export class Draft {
     let base = entry === undefined ? stored : entry.base;
     this.#noteLongest(base, stored, entry);
     const next = merged(this.column, base, value, stored);
-    issue ??= this.#write(next);
+    issue ??= this.#write(next, typeof base === 'string');
     if (issue === undefined) base = value;
-    else if (lengthOf(text ?? value) < lengthOf(before.text ?? before.value)) base = this.#undelete(base, stored);
+    else if (issue !== NO_ROW && lengthOf(text ?? value) < lengthOf(before.text ?? before.value))
+      base = this.#undelete(base, stored);
     const isBehind = !isSame(next, value);
     this.#entry = { value, text, issue, stored: this.stored.get(), base, isBehind, refusedBefore };
     this.#startTyping();
@@ -235,16 +236,19 @@ export class Draft {
   };
 
   /** Returns the reason if the value was not written. */
-  #write(value: unknown): string | undefined {
+  #write(value: unknown, isFromStoredText = false): string | undefined {
     const { table } = this.#parts;
-    if (!table.exists(this.#id) || table.current(this.#id)?.isHidden) return NO_ROW;
+    const isMissing = !table.exists(this.#id) || table.current(this.#id)?.isHidden === true;
+    // The store keeps an edit of a deleted row, and lists it as unsaved. Any other draft could replace what the user has not seen.
+    if (isMissing && (table.exists(this.#id) || !isFromStoredText)) return NO_ROW;
     const changes = { [this.column.name]: this.#isExact(value) ? asInput(value) : value };
     this.#isWriting = true;
     try {
       void this.#rows.update(this.#id, changes as never);
-      return undefined;
+      return isMissing ? NO_ROW : undefined;
     } catch (error) {
       if (!(error instanceof HearsayError)) throw error;
+      if (isMissing) return NO_ROW;
       const { issues } = error.facts as { issues?: readonly Issue[] };
       return issues?.[0]?.message ?? error.message;
     } finally {
@@ -289,9 +293,9 @@ export class Draft {
     const plain = { value: stored, text: undefined, issue: undefined };
     if (entry === undefined) return plain;
     const { value, text } = entry;
-    // A click on a row that had not arrived is no work that could be lost.
-    if (entry.issue === NO_ROW && stored !== undefined && CLICKED_TYPES.test(this.#control?.type ?? ''))
-      entry.isOver = true;
+    // A click on a row that had not arrived is no work that could be lost, and a restore shows what was typed.
+    const isKept = CLICKED_TYPES.test(this.#control?.type ?? '') || isSame(stored, value);
+    if (entry.issue === NO_ROW && stored !== undefined && isKept) entry.isOver = true;
     const issue = entry.issue === NO_ROW && stored !== undefined ? ROW_IS_BACK : entry.issue;
     const isChanged = !isSame(stored, entry.stored);
     const isTyping = this.#pause !== undefined || this.#isComposing;

@@ -50,6 +50,7 @@ import { keepTitles, type Parts, partsOf } from './parts.ts';
 import { KeptRows } from './queries/edited-rows.ts';
 import { LiveQuery, type Query, Sorted, type SortedRows } from './queries/query.ts';
 import { checkHasArrived, checkIsEditable, recordsToEdit, replacingHidden } from './writing/missing-rows.ts';
+import { changesSince } from './writing/whole-rows.ts';
 import { deleteRow } from './writing/row-delete.ts';
 import { keyOfQuery } from './queries/query-key.ts';
 import {
@@ -394,8 +395,18 @@ export class Collection<F extends Fields> extends Opaque {
   readonly update = (id: string, changes: Patch<F>, ...rest: []): Write => {
     refuseWriteOptions(rest.at(0));
     const target = this.targetOf(id);
-    const changed = this.#table.origins.changesIn(id, changes, () => this.#table.lastRead(id));
-    return this.#update(target, changes, updateEdits(this.definition, target, changed));
+    const { origins } = this.#table;
+    const origin = origins.originOf(id, changes, () => this.#table.lastRead(id));
+    const changed = changesSince(this.definition, target, origin, changes);
+    const fields = updateEdits(this.definition, target, changed);
+    // Subscribers read the new version before this call returns, so that must come after the note.
+    const unnote = origins.noteSaved(id, origin, changes, Object.keys(changed));
+    try {
+      return this.#update(target, changes, fields);
+    } catch (error) {
+      unnote();
+      throw error;
+    }
   };
 
   /**

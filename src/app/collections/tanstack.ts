@@ -18,7 +18,7 @@ import { localCollection } from './collection.ts';
 import type { Definition } from './schema/definition.ts';
 import type { Parts } from './schema/equality.ts';
 import { type Fields, type Input, type Patch, type Row, schemaOf } from './schema/fields.ts';
-import { without } from './reading/origins.ts';
+import { without } from './writing/whole-rows.ts';
 import { OptimisticRows } from './optimistic-rows.ts';
 import type { Validator, ValidationResult } from './schema/validator.ts';
 import { accessOf } from '../../api/access/contract.ts';

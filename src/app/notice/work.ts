@@ -6,6 +6,7 @@ import { areRestorable, deletionsHiding } from '../../core/schema/deleting.ts';
 import { describe, type Unsaved, type UnsavedOwner, type UnsavedRow } from '../accounts/describe.ts';
 import { explainRow, saveAgain } from '../accounts/explain.ts';
 import type { RefusedAction } from '../accounts/refused.ts';
+import { isDay } from '../binding/dates.ts';
 import { localCollection } from '../collections/collection.ts';
 import { partsOf } from '../collections/parts.ts';
 import { isOrphanReason, ORPHAN_FILE_REASON } from '../collections/relations/relations.ts';
@@ -126,7 +127,8 @@ function enteredIn(work: Work): string[] {
 
 function textOf(value: unknown): string {
   if (value === undefined || value === null) return '–';
-  if (value instanceof Date) return value.toLocaleString();
+  if (value instanceof Date)
+    return isDay(value) ? value.toLocaleDateString(undefined, { timeZone: 'UTC' }) : value.toLocaleString();
   if (value instanceof Uint8Array) return '…';
   if (Array.isArray(value)) return value.map(textOf).join(', ');
   if (typeof value !== 'object') return String(value as string | number | bigint | boolean);

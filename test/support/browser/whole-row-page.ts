@@ -13,6 +13,8 @@ async function play() {
   const row = mine.get('t')!;
   const form = { ...row, title: 'Mend' };
   await theirs.update('t', { done: true, votes: { add: 3 }, tags: { add: ['urgent'] } });
+  // As from a bound input beside the form.
+  await mine.update('t', { votes: 4 });
   const shown = mine.get('t')!;
   const save = async (id: string, values: Parameters<typeof mine.update>[1]) => {
     await mine.update(id, values);
@@ -20,10 +22,11 @@ async function play() {
   };
   const stale = await save('t', { ...form, tags: ['new'] });
   const unchanged = await save('t', { ...form, tags: ['new'] });
+  const takenBack = await save('t', { ...row, tags: ['new'] });
   const fresh = await save('t', { ...mine.get('t')!, title: 'Again', done: false });
   const other = { ...fresh!, id: 'other' };
   const copied = await save('other', other);
-  return { stale, unchanged, fresh, copied, keys: Object.keys(shown) };
+  return { stale, unchanged, takenBack, fresh, copied, keys: Object.keys(shown) };
 }
 
 export type Results = Awaited<ReturnType<typeof play>>;

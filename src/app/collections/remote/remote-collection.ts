@@ -21,7 +21,8 @@ import { checkedIds, forceIn, newestFirst, type PurgeOptions } from '../writing/
 import { sendInGroups } from '../../../api/text/purge-groups.ts';
 import { notInTrash } from '../../../core/schema/deleting.ts';
 import { type Definition, type Reference } from '../schema/definition.ts';
-import { idToInsert, insertEdits, invalidId, noRow, updateEdits } from '../writing/edits.ts';
+import { idToInsert, insertEdits, invalidId, noRow, type Target, updateEdits } from '../writing/edits.ts';
+import { changesSince } from '../writing/whole-rows.ts';
 import type { Fields, Input, NumberName, Patch, Row, UniqueName } from '../schema/fields.ts';
 import { type Include, type Including, type Nothing, plansOfInclude, type RowWith } from '../queries/include.ts';
 import { afterIn, followersOf, type Placed, type Placement, unknownRow, unordered } from '../writing/order.ts';
@@ -113,8 +114,11 @@ export class RemoteCollection<F extends Fields> extends Opaque {
   }
 
   /** Returns the row, or undefined if there is none. */
-  readonly get = async (id: string, options?: ReadOptions): Promise<Row<F> | undefined> =>
-    (await this.#table.get(this.#rows, id, options)) as Row<F> | undefined;
+  readonly get = async (id: string, options?: ReadOptions): Promise<Row<F> | undefined> => {
+    const row = await this.#table.get(this.#rows, id, options);
+    this.#table.noteShown([row]);
+    return row as Row<F> | undefined;
+  };
 
   /** Returns the row that has this value in a unique field or group, as `Collection.getBy` does. Throws `InvalidOption`. */
   readonly getBy: {
@@ -127,6 +131,7 @@ export class RemoteCollection<F extends Fields> extends Opaque {
   } = async (by: string | Partial<Row<F>>, second?: unknown, third?: ListOptions) => {
     const [values, options] = typeof by === 'string' ? [{ [by]: second }, third] : [by, second as ListOptions];
     const [row] = await this.#relations(options).claimantsOf(this.definition, values);
+    this.#table.noteShown([row]);
     return row as Row<F> | undefined;
   };
 
@@ -144,11 +149,9 @@ export class RemoteCollection<F extends Fields> extends Opaque {
       planOf(this.definition, rest as QueryOptions<Fields>),
       plansOfInclude(this.definition, include),
     ];
-    const found = await this.#table.query(this.#rows, plan, options);
-    return (await this.#relations(options).attach(
-      found.map(({ row }) => row),
-      includes,
-    )) as readonly RowWith<F, I>[];
+    const rows = (await this.#table.query(this.#rows, plan, options)).map(({ row }) => row);
+    this.#table.noteShown(rows);
+    return (await this.#relations(options).attach(rows, includes)) as readonly RowWith<F, I>[];
   };
 
   /** Like `query`, with the cursor of the next page. Each page costs as much as a query. */
@@ -162,6 +165,7 @@ export class RemoteCollection<F extends Fields> extends Opaque {
       plansOfInclude(this.definition, include),
     ];
     const { rows, next } = pageOf(await this.#table.query(this.#rows, plan, options), plan);
+    this.#table.noteShown(rows);
     return Object.freeze({ rows: await this.#relations(options).attach(rows, includes), next }) as Page<RowWith<F, I>>;
   };
 
@@ -263,10 +267,14 @@ export class RemoteCollection<F extends Fields> extends Opaque {
     options: InBatch & ReadOptions = {},
   ): Promise<RowOperation> => {
     const { earlier, ...read } = withOwnSignal(options);
-    const patch = this.#table.changesIn(id, snapshotOfRow(changes));
+    const patch = snapshotOfRow(changes);
+    const origin = this.#table.originOf(id, patch);
     const target = await this.#table.target(this.#rows, id, read);
     if (!target.exists) throw noRow(this.definition, id);
-    const edits = this.#checked(id, updateEdits(this.definition, target, patch));
+    const edits = this.#checked(
+      id,
+      updateEdits(this.definition, target, changesSince(this.definition, target, origin, patch)),
+    );
     await this.#relations(waitOf(read)).check('update', this.definition, id, edits, earlier);
     return { id, key: this.#table.keyOf(id), type: 'row', op: 'update', edits };
   };
@@ -290,12 +298,24 @@ export class RemoteCollection<F extends Fields> extends Opaque {
    * one in the trash. A take throws `SoldOut` instead.
    */
   readonly update = async (id: string, changes: Patch<F>, options: WriteOptions = {}): Promise<RowWritten> => {
-    const patch = this.#table.changesIn(id, snapshotOfRow(changes));
-    return this.#inOneSession(options, (rows, copied) => this.#update(rows, id, patch, copied));
+    const patch = snapshotOfRow(changes);
+    const origin = this.#table.originOf(id, patch);
+    return this.#inOneSession(options, async (rows, copied) => {
+      const target = await this.#table.target(rows, id, waitOf(copied));
+      const changed = changesSince(this.definition, target, origin, patch);
+      const written = await this.#update(rows, target, changed, copied);
+      this.#table.origins.noteSaved(id, origin, patch, Object.keys(changed));
+      return written;
+    });
   };
 
-  async #update(rows: RemoteRows, id: string, changes: object, options: WriteOptions): Promise<RowWritten> {
-    const target = await this.#table.target(rows, id, waitOf(options));
+  async #update(
+    rows: RemoteRows,
+    target: Target & { readonly exists: boolean },
+    changes: object,
+    options: WriteOptions,
+  ): Promise<RowWritten> {
+    const { id } = target;
     const edits = this.#checked(id, updateEdits(this.definition, target, changes));
     // An earlier attempt may have left nothing to do. The node has its result.
     const mayBeRetry = options.idempotencyKey !== undefined && isId(id);

@@ -13,6 +13,7 @@ import type { Definition, Reference } from '../schema/definition.ts';
 import { type FieldValues, fieldValues } from '../reading/field-values.ts';
 import { type Target, withCleared } from '../writing/edits.ts';
 import { type Found, RemoteFinder } from '../indexes/remote-finder.ts';
+import type { Origin } from '../writing/whole-rows.ts';
 import { lastPlan, type Placed } from '../writing/order.ts';
 import { isSelected } from '../queries/query.ts';
 import { listedIds, planOf, type QueryPlan } from '../queries/query-plan.ts';
@@ -57,7 +58,7 @@ export class RemoteTable {
   readonly #readings = new Readings();
   /** The version that was read last of each remembered row, the latest last. */
   readonly #remembered = new Map<string, AnyRow | undefined>();
-  readonly #origins: Origins;
+  readonly origins: Origins;
   readonly #finder: RemoteFinder;
   readonly #shows: 'shown' | 'stored';
   #isQuiet = false;
@@ -66,7 +67,7 @@ export class RemoteTable {
   constructor(definition: Definition, shows: 'shown' | 'stored' = 'shown') {
     const { columns } = definition;
     this.#shows = shows;
-    this.#origins = new Origins(definition, soon);
+    this.origins = new Origins(definition, soon);
     this.#definition = definition;
     this.#shape = { columns, trash: definition.trash };
     this.#prefix = `${definition.name}/`;
@@ -88,16 +89,22 @@ export class RemoteTable {
 
   async get(rows: RemoteRows, id: string, options?: ReadOptions): Promise<AnyRow | undefined> {
     const [stored] = await this.#shown(rows, [await this.#fetch(rows, id, options)], options);
-    if (stored?.row === undefined) return undefined;
-    this.#remember(id, snapshotOfRow(stored.row));
-    this.#origins.noteVersion(id, stored.row);
-    return stored.row;
+    return stored?.row;
   }
 
-  /** Like `Origins.changesIn`. It knows only the versions that `get` has returned, so that a query holds no rows. */
-  changesIn(id: string, values: object): object {
+  /** Call with the rows that the app gets. Of a large result, only the first are remembered. */
+  noteShown(rows: readonly (AnyRow | undefined)[]): void {
+    for (const row of rows.slice(0, PAGE_ROWS)) {
+      if (row === undefined) continue;
+      this.origins.noteVersion(row.id, row);
+      this.#remember(row.id, snapshotOfRow(row));
+    }
+  }
+
+  /** See `Origins.originOf`. */
+  originOf(id: string, values: object): Origin | undefined {
     const row = this.#remembered.get(id);
-    return this.#origins.changesIn(id, values, () => row && { row, mayBeStale: true });
+    return this.origins.originOf(id, values, () => row && { row, mayBeStale: true });
   }
 
   /** Returns those of the rows that exist and may be read. */
@@ -346,7 +353,7 @@ export class RemoteTable {
   }
 
   #remember(id: string, row?: AnyRow): void {
-    this.#origins.noteRead(id);
+    this.origins.noteRead(id);
     this.#remembered.delete(id);
     if (row !== undefined || this.#readings.has(id)) this.#remembered.set(id, row);
     if (this.#remembered.size <= READINGS_ROWS_MAX) return;

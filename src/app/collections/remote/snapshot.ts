@@ -1,4 +1,5 @@
 /** Copies the arguments of a call that reads them only after a request, when the caller may have changed them. */
+import { refuseOperationId } from '../../../../crdts/handles/misplaced-options.ts';
 import { ID } from '../../../../crdts/rows/row-layout.ts';
 import { isPlain } from '../schema/equality.ts';
 import { AsInput } from '../schema/fields.ts';
@@ -8,7 +9,9 @@ import type { WriteOptions } from '../../../api/client/index.ts';
 const DEPTH_MAX = 256;
 
 /** Reads each option by name, because it may be a getter, as the `signal` of a `Request` is. */
-export function snapshotOfOptions({ w, sloppy, timeoutMs, idempotencyKey, signal }: WriteOptions): WriteOptions {
+export function snapshotOfOptions(options: WriteOptions): WriteOptions {
+  refuseOperationId(options);
+  const { w, sloppy, timeoutMs, idempotencyKey, signal } = options;
   return { w, sloppy, timeoutMs, idempotencyKey, signal };
 }
 

@@ -15,9 +15,10 @@ describe.skipIf(findBrowser() === undefined)('a form beside a live list', () => 
 
   test('saves only what its user has changed', async () => {
     const page = await site.newPage();
-    const { stale, unchanged, fresh, copied, keys } = await page.evaluate(() => results);
-    expect(stale).toEqual({ id: 't', title: 'Mend', done: true, votes: 3, tags: ['new', 'urgent'] });
+    const { stale, unchanged, takenBack, fresh, copied, keys } = await page.evaluate(() => results);
+    expect(stale).toEqual({ id: 't', title: 'Mend', done: true, votes: 4, tags: ['new', 'urgent'] });
     expect(unchanged).toEqual(stale);
+    expect(takenBack).toEqual({ ...stale, title: 'Roof' });
     expect(fresh).toEqual({ ...stale, title: 'Again', done: false });
     expect(copied).toEqual({ ...fresh, id: 'other' });
     expect(keys).toEqual(['id', 'title', 'done', 'votes', 'tags']);

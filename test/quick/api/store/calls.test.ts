@@ -1,5 +1,6 @@
 /** A call does what it says, or fails. */
 import { describe, expect, test } from 'vitest';
+import { Client } from '../../../../src/api/client/index.ts';
 import { collection, defineCollection } from '../../../../src/app/collections/index.ts';
 import { undoHistory } from '../../../../src/app/live/index.ts';
 import { open } from '../../../../src/index.ts';
@@ -44,6 +45,19 @@ test.each([{ w: 3 }, { operationId: 'once' }, { idempotencyKey: 'once' }])(
     expect(rows.get('a')).toBeUndefined();
   },
 );
+
+test('a write over HTTP refuses the option operationId', async () => {
+  const member = await newMember();
+  const client = new Client(`http://127.0.0.1:${member.port}`);
+  const options = { operationId: 'once' } as object;
+  const calls = [
+    () => client.counter('c').add(1, options),
+    () => client.batch([{ key: 'r', op: 'set', value: 1 }], options),
+    () => collection(client, todos).insert({}, options),
+  ];
+  for (const call of calls) await expect(async () => call()).rejects.toMatchObject({ code: 'InvalidOption' });
+  expect([...member.keys()]).toEqual([]);
+});
 
 test('a token function needs a user, unless nothing is stored', async () => {
   const options = { role: 'leaf', token: () => null } as const;

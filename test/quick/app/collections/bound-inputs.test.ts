@@ -107,3 +107,17 @@ test('a text that was typed before the row arrived does not replace its value', 
   type('');
   expect(draft.shown.get()).toMatchObject({ value: 'Tea', issue: undefined });
 });
+
+test('a text that the user goes on typing in a deleted row is kept, and one that starts there is not written', async () => {
+  const { store, rows, draft, type } = await editing({ a: 'Tea' });
+  type('Tea c');
+  await rows.delete('a');
+  type('Tea cu', 'Tea cups');
+  await rows.restore('a');
+  expect([rows.get('a')?.title, draft.shown.get().issue]).toEqual(['Tea cups', undefined]);
+  await rows.delete('a');
+  draft.reset();
+  type('X');
+  await rows.restore('a');
+  expect(collection(store, tasks).get('a')?.title).toBe('Tea cups');
+});

@@ -31,7 +31,7 @@ describe.each(['store', 'client'])('a whole row that is saved through a %s', (wa
   test('writes only what differs from the row that was read', async () => {
     const { mine, theirs, row } = await openForm();
     await mine.get('other');
-    await mine.update('t', { ...row, title: 'Mend', votes: { add: 1 }, tags: ['home', 'new'] });
+    await mine.update('t', { ...row, title: 'Mend', votes: row.votes + 1, tags: ['home', 'new'] });
     const tags = ['home', 'new', 'urgent'];
     expect(theirs.get('t')).toEqual({ id: 't', title: 'Mend', done: true, votes: 4, tags, left: 4 });
   });
@@ -43,11 +43,29 @@ describe.each(['store', 'client'])('a whole row that is saved through a %s', (wa
     expect(theirs.get('t')).toEqual({ ...posted, title: 'Mend' });
   });
 
-  test('can be saved again, also to take a change back', async () => {
+  test('counts once if it is saved twice, and can be changed and saved again', async () => {
     const { mine, theirs, row } = await openForm();
-    await mine.update('t', { ...row, title: 'Mend', tags: ['home', 'new'] });
-    await mine.update('t', { ...row, tags: ['home'] });
-    expect(theirs.get('t')).toMatchObject({ title: 'Roof', done: true, votes: 3, tags: ['home', 'urgent'] });
+    const form = { ...row, votes: row.votes + 1, tags: ['home', 'new'] };
+    for (const _ of [1, 2]) await mine.update('t', form);
+    form.tags.pop();
+    await mine.update('t', { ...form, title: 'Mend' });
+    expect(theirs.get('t')).toMatchObject({ title: 'Mend', done: true, votes: 4, tags: ['home', 'urgent'] });
+  });
+
+  test('does not revert the save of an overlapping handler', async () => {
+    const { mine, theirs, row } = await openForm();
+    await mine.update('t', { ...row, title: 'Mend' });
+    await expect(async () => mine.update('t', { ...row, tags: [] })).rejects.toThrow('title: has changed');
+    expect(theirs.get('t')?.title).toBe('Mend');
+  });
+
+  test('may come from a query', async () => {
+    const { mine, theirs } = await openForm();
+    const found = await mine.query({ where: { id: 'other' } });
+    const [row] = 'get' in found ? found.get() : found;
+    await theirs.update('other', { done: true });
+    await mine.update('other', { ...row!, title: 'Mend' });
+    expect(theirs.get('other')).toMatchObject({ title: 'Mend', done: true });
   });
 
   test('can set back a change that was read', async () => {
@@ -58,18 +76,13 @@ describe.each(['store', 'client'])('a whole row that is saved through a %s', (wa
     expect(theirs.get('t')).toEqual({ ...row, title: 'Again' });
   });
 
-  test('fails once if a newer version has been read, because it may also mean to set that back', async () => {
+  test('fails if a newer version has been read, because it may also mean to set that back', async () => {
     const { mine, theirs, row } = await openForm();
     await mine.get('t');
     await nextTurn();
-    const save = async () => void (await mine.update('t', { ...row, left: 5, title: 'Mend' }));
-    await expect(save()).rejects.toMatchObject({
-      code: 'InvalidRow',
-      message: expect.stringContaining('done: has changed'),
-    });
+    for (const _ of [1, 2])
+      await expect(async () => mine.update('t', { ...row, title: 'Mend' })).rejects.toThrow('done: has changed');
     expect(theirs.get('t')).toMatchObject({ title: 'Roof', done: true });
-    await mine.update('t', { ...row, left: 4, title: 'Mend' });
-    expect(theirs.get('t')).toMatchObject({ title: 'Mend', done: false });
   });
 
   test('can set back a change in a later turn, if it has another from the same version', async () => {

@@ -151,7 +151,7 @@ describe('two writes under one id both count', () => {
     world.attempt(b, 'id', add, { fixed: 2, optional: [] });
     world.meet();
     for (const fixed of [1, 2]) world.attempt(b, 'id', add, { fixed, optional: [] });
-    expect(() => world.attempt(b, 'id', add, { fixed: 3, optional: [] })).toThrow(/different request/);
+    expect(() => world.attempt(b, 'id', add, { fixed: 3, optional: [] })).toThrow(/different write/);
     expect(data.counter('n').get()).toBe(2);
   });
 });

@@ -1,0 +1,74 @@
+/**
+ * Makes `update(id, { ...row, title })` write only what its caller has changed, although the row has changed since it was read.
+ * Each field is compared with its *base*: what a copy of that version last saved in it, or else what was read.
+ *
+ *     the value equals the base                   nothing is written, so a double click is harmless
+ *     it differs                                  it is written, and a counter or set gets the difference
+ *     it is what was read, but the base is not    a change back. With a guessed origin it may be another copy's, and fails
+ */
+import type { HearsayError } from '../../../../crdts/errors/error.ts';
+import { parsePath } from '../../../../crdts/encoding/path.ts';
+import type { Value } from '../../../../crdts/encoding/value.ts';
+import { suffixOf } from '../../../../crdts/rows/row-layout.ts';
+import { outputsOf } from '../reading/rows.ts';
+import type { Column, Definition } from '../schema/definition.ts';
+import { isSame, keyOf, type Parts } from '../schema/equality.ts';
+import { invalidRow, registerOf, type Target } from './edits.ts';
+
+/** The version of a row that some values were copied from (reading/origins.ts). */
+export interface Origin {
+  readonly row: Parts;
+  /** What its copies have last written, by field. */
+  readonly saved: Map<string, unknown>;
+  readonly isGuessed: boolean;
+}
+
+const OUTDATED = 'has changed since this copy of the row was read. Read the row again, or pass only the changed fields';
+
+export const outdated = (definition: Definition, fields: readonly string[]): HearsayError =>
+  invalidRow(
+    definition,
+    fields.map((field) => ({ field, message: OUTDATED })),
+  );
+
+/** Returns the part of `values` to write. Throws `InvalidRow`. */
+export function changesSince(
+  definition: Definition,
+  target: Target,
+  origin: Origin | undefined,
+  values: object,
+): object {
+  if (origin === undefined) return values;
+  const changes = Object.entries(values).flatMap(([name, value]: [string, unknown]) => {
+    const column = definition.columns.get(name);
+    if (column === undefined) return [[name, value]];
+    const read = origin.row[name];
+    // If the field is as it was read, an earlier save has been refused or undone.
+    const isSaved = origin.saved.has(name) && !holds(target, column, read);
+    const base = isSaved ? origin.saved.get(name) : read;
+    if (isSame(value, base)) return [];
+    if (origin.isGuessed && isSaved && isSame(value, read)) throw outdated(definition, [name]);
+    if (column.type === 'set' && Array.isArray(value) && Array.isArray(base))
+      return [[name, { add: without(value, base), remove: without(base, value) }]];
+    // The true origin may be newer than the guess, and have the additions of others.
+    const isAmount = column.type === 'counter' && typeof base === 'number' && Number.isSafeInteger(value);
+    if (!isAmount || (origin.isGuessed && holds(target, column, value))) return [[name, value]];
+    return [[name, { add: (value as number) - base }]];
+  });
+  return Object.fromEntries(changes) as object;
+}
+
+/** Whether the field shows this value now. */
+function holds(target: Target, column: Column, value: unknown): boolean {
+  const path = target.map + suffixOf(column.storedName, column.type);
+  if (column.type === 'register') return isSame(value, registerOf(target, column).shown?.output);
+  if (column.type !== 'set') return value === target.stored[column.type](path);
+  const inputs = target.stored.elements(path).map((each) => parsePath(each).element as Value);
+  return isSame(value, outputsOf(column, inputs, []));
+}
+
+/** Returns the elements of a set that another does not have. */
+export function without(all: readonly unknown[], some: readonly unknown[]): unknown[] {
+  const keys = new Set(some.map((element) => keyOf(element)));
+  return all.filter((element) => !keys.has(keyOf(element)));
+}
