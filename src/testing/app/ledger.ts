@@ -40,7 +40,7 @@ import { sourceOf } from '../../app/live/source.ts';
 import { isPurging, isUnrecorded } from '../../app/live/unrecorded.ts';
 import { sumOfAdditions } from './counter-sum.ts';
 import { markingOf, markingsInForce } from './deletes.ts';
-import { deletionsAt, isListed, isMain, isSameDeletion, marksIn, type Read } from './stored-marks.ts';
+import { deletionsAt, idPathOf, isListed, isMain, isSameDeletion, marksIn, type Read } from './stored-marks.ts';
 import {
   isCounter,
   isDocument,
@@ -234,7 +234,7 @@ export class Ledger {
     );
   }
 
-  /** A purge replaces only what its delete hides, and any other write only what no delete hides. */
+  /** A purge replaces only what its delete hides, and any other write only what no delete hides, unless it updates a deleted row. */
   #replacedAmong(known: readonly Write[], batch: Batch, engine: Engine, old: readonly Entry[], read: Read): Write[] {
     if (known[0] === undefined || isLedgerPath(known[0].path)) return [...known];
     const { path } = known[0];
@@ -242,9 +242,13 @@ export class Ledger {
     const [live, removed] = [ofKind(read(path), 'live'), ofKind(except(old, read(path)), 'live')];
     const isErased = (parts: readonly Mark[]): boolean =>
       !live.some((each) => isListed(parts, each)) && (isCounter(path) || removed.some((each) => isListed(parts, each)));
+    const isUpdated = (parts: readonly Mark[]): boolean =>
+      batch.isRecorded &&
+      removed.some((each) => isListed(parts, each)) &&
+      ofKind(read(idPathOf(key)), 'live').every((each) => isListed(parts, each));
     // The write itself may have made a deletion void.
-    const deletions = deletionsAt((each) => (each === path ? old : read(each)), key).filter(
-      (parts) => !batch.isPurge || isErased(parts),
+    const deletions = deletionsAt((each) => (each === path ? old : read(each)), key).filter((parts) =>
+      batch.isPurge ? isErased(parts) : !isUpdated(parts),
     );
     const markings = (deletions.length === 0 ? [] : this.#knownAt(batch, engine, key + MARK_SUFFIX))
       .flatMap(({ marks }) => marks)

@@ -137,7 +137,17 @@ export class UndoCheck {
     this.#endRedo(changesOf(batch).length > 0);
     const changes = changesOf(batch);
     const leftovers = changes.filter((write) => this.#removesLeftover(write));
-    this.#steps.push({ batch, verb: 'undo', changes, leftovers, isOpen: false, sureUndos: [] });
+    // An undo skips an update of a deleted row.
+    const isOpen = batch.writes.some((write) => this.#updatesDeletedRow(write));
+    this.#steps.push({ batch, verb: 'undo', changes, leftovers, isOpen, sureUndos: [] });
+  }
+
+  /** Call right after the write. */
+  #updatesDeletedRow(write: Write): boolean {
+    const { batch, key, after } = write;
+    const row = isEditedFlag(write) && after !== NOTHING ? rowAt(this.#version, key) : undefined;
+    if (row === undefined || StoredRows.of(this.#store).hasId(row)) return false;
+    return !batch.writes.some((other) => other.key === key && isOfRow(other));
   }
 
   /** Call right after the write. A leftover can be a field that a script has set concurrently with the row's delete. */

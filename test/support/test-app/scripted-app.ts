@@ -12,6 +12,7 @@ import {
 import type { HearsayError } from '../../../src/index.ts';
 import type { AppScript, AppTestOptions } from '../../../src/testing/app/options.ts';
 import type { RelatedOptions } from './related-app.ts';
+import { unlessMissing } from './unless-missing.ts';
 
 function schemaOf(title: z.ZodString) {
   const tasks = defineCollection('tasks', {
@@ -76,10 +77,13 @@ export const scriptedApp = ({
   users: { ann: {}, bob: {}, cat: {} },
   setup: ({ collections }) => Promise.all(IDS.map((id) => collections.tasks.insert({ id, title: id }))),
   actions: {
-    rename: ({ collections, random, user }) => collections.tasks.update(random.pick(IDS), { title: user }),
-    vote: ({ collections, random }) => collections.tasks.update(random.pick(IDS), { votes: { add: 1 } }),
-    tag: ({ collections, random, user }) => collections.tasks.update(random.pick(IDS), { tags: [user] }),
-    remove: ({ collections }) => collections.tasks.delete('c'),
+    rename: ({ collections, random, user }) =>
+      unlessMissing(() => collections.tasks.update(random.pick(IDS), { title: user })),
+    vote: ({ collections, random }) =>
+      unlessMissing(() => collections.tasks.update(random.pick(IDS), { votes: { add: 1 } })),
+    tag: ({ collections, random, user }) =>
+      unlessMissing(() => collections.tasks.update(random.pick(IDS), { tags: [user] })),
+    remove: ({ collections }) => unlessMissing(() => collections.tasks.delete('c')),
   },
   scripts: SCRIPTS,
 });

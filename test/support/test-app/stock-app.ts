@@ -5,6 +5,7 @@
 import { refusedActions } from '../../../src/app/accounts/index.ts';
 import { defineCollection, defineRules, defineSchema, stock } from '../../../src/app/collections/index.ts';
 import type { AppAction, AppDevice, AppTestOptions } from '../../../src/testing/app/options.ts';
+import { unlessMissing } from './unless-missing.ts';
 
 const products = defineCollection('products', { name: '', left: stock() });
 const orders = defineCollection('orders', { product: '', count: 0 });
@@ -50,7 +51,9 @@ const ACTIONS: Record<string, AppAction<Shop, undefined>> = {
   },
   take: (device) => anyStock(device, PRODUCTS.slice(1)).take(),
   restock: ({ collections, random }) =>
-    collections.products.update(random.pick(PRODUCTS.slice(1)), { left: { add: random.between(1, 5) } }),
+    unlessMissing(() =>
+      collections.products.update(random.pick(PRODUCTS.slice(1)), { left: { add: random.between(1, 5) } }),
+    ),
   recount: (device) => anyStock(device, PRODUCTS.slice(1)).recount(device.random.int(9)),
   reserve: (device) => anyStock(device).reserve(device.random.between(1, 4), { isStanding: device.random.chance(0.5) }),
   release: (device) => anyStock(device).release(),

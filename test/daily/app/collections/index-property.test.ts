@@ -10,6 +10,7 @@ import type { Store, Value } from '../../../../src/index.ts';
 import { runs } from '../../../support/effort.ts';
 import { indexed } from '../../../support/features/indexes.ts';
 import { afterEachTidy, openStore, temporaryDir, tidy } from '../../../support/stores.ts';
+import { unlessMissing } from '../../../support/test-app/unless-missing.ts';
 
 afterEachTidy();
 
@@ -154,15 +155,6 @@ const story = fc.array(sorts, { minLength: 1, maxLength: 2 }).chain((indexes) =>
     steps: fc.array(step, { minLength: 4, maxLength: 10 }),
   }),
 );
-
-/** A story may name a row that was never inserted. */
-function unlessMissing(write: () => unknown): void {
-  try {
-    write();
-  } catch (error) {
-    if ((error as { code?: string }).code !== 'NotFound') throw error;
-  }
-}
 
 test('an indexed query, its pages and its count equal those of a plain scan', { timeout: 600_000 }, async () => {
   vi.spyOn(console, 'warn').mockImplementation(() => {});
