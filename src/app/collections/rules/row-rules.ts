@@ -19,7 +19,8 @@
  * `update` is not asked about a write of `id` that leaves every value as it is. Two users have then inserted the same row, or
  * somebody has resolved that conflict.
  *
- * relation-rules.ts adds what references and unique fields need, trash-rules.ts what the trash of 0.6.0 does, and seed-rules.ts what seeds do.
+ * relation-rules.ts adds what references and unique fields need, move-rules.ts what a new parent does, trash-rules.ts what the trash of
+ * 0.6.0 does, and seed-rules.ts what seeds do.
  *
  * Known limit: a member validates against its own copy. Batches that two members accept at the same time are both kept.
  */
@@ -41,7 +42,8 @@ import { type Column, type Definition, isDefinition } from '../schema/definition
 import type { Fields, Row } from '../schema/fields.ts';
 import { keepIndexes } from '../indexes/member-indexes.ts';
 import { describeCollection } from '../schema-description/describe.ts';
-import { isRemoval, type ProposedRow, proposedRows, RowDecoder, type RowState } from './proposed-row.ts';
+import { checkMove, type DeleteRule } from './move-rules.ts';
+import { isRemoval, ProposedRow, proposedRows, RowDecoder, type RowState } from './proposed-row.ts';
 import { checkParents, checkUnique, isLostOrphan } from './relation-rules.ts';
 import { acceptsLateSeed } from './seed-rules.ts';
 import { checkPurge, isTrashRemains, onlyMarks, trashActionsOf, RESTORED } from './trash-rules.ts';
@@ -150,7 +152,7 @@ export function rowRules<F extends Fields>(
         `Invalid row rule ${name}. Pass the functions insert, update, delete and restore.`,
       );
   const decoder = new RowDecoder(definition);
-  return numberedRule<BatchRule>({
+  return numberedRule<BatchRule & DeleteRule>({
     needsRestores: rules.restore !== undefined,
     definitions: [definition],
     keepIndexes,
@@ -158,6 +160,13 @@ export function rowRules<F extends Fields>(
     questionsAbout(batch) {
       const rows = proposedRows(decoder, batch.changes, batch.reader, isUnderAnyPrefix);
       return new RowChecker(definition, rules as RowRules<Fields>, batch).questions(rows);
+    },
+    refusesDelete({ collection: { name }, id }, action, batch) {
+      const isOwn = name === definition.name || (isUnderAnyPrefix && name.endsWith(`/${definition.name}`));
+      if (!isOwn) return false;
+      const row = new ProposedRow(decoder, batch.reader, name.slice(0, -definition.name.length), id);
+      const checker = new RowChecker(definition, rules as RowRules<Fields>, batch);
+      return row.before === null || checker.askDelete(row, row.before, action) !== true;
     },
   });
 }
@@ -233,13 +242,13 @@ class RowChecker {
     if (asPurge !== true) return asPurge;
     const isMerge = existsAfter && row.changes.every((change) => change === idChange || !isRemoval(change));
     if (before !== null && !isMerge && idChange !== undefined && isRemoval(idChange)) {
-      const answer = this.#askDelete(row, before, 'erase');
+      const answer = this.askDelete(row, before, 'erase');
       if (answer !== true) return answer;
       if (!isTrashed(snapshotOf(this.#batch.reader.recordHost), row.definition, row.id)) return ERASES;
     }
     const actions = before !== null && existsAfter ? trashActionsOf(row) : [];
     for (const action of actions) {
-      const answer = this.#askDelete(row, before!, action);
+      const answer = this.askDelete(row, before!, action);
       if (answer !== true) return answer;
     }
     if (actions.length > 0 && onlyMarks(row)) return true;
@@ -267,7 +276,7 @@ class RowChecker {
     const onlyAdds = actions.every((action) => action === 'erase') && others.length === 0;
     if (onlyAdds && row.before === null && !isShown) return true;
     for (const action of actions) {
-      const answer = (action === 'trash' && isLostOrphan(row, this.#batch)) || this.#askDelete(row, state, action);
+      const answer = (action === 'trash' && isLostOrphan(row, this.#batch)) || this.askDelete(row, state, action);
       if (answer !== true) return answer;
     }
     const asRestore = !actions.includes('restore') || this.#askRestore(row, state, marking);
@@ -301,7 +310,7 @@ class RowChecker {
    * A rule for a collection without the option `trash` may ignore `action`, and test what the delete leaves, such as no children. So
    * for a restore, its `reader.after` still has the row deleted.
    */
-  #askDelete(row: ProposedRow, before: RowState, action: RowDelete<Fields>['action']): unknown {
+  askDelete(row: ProposedRow, before: RowState, action: RowDelete<Fields>['action']): unknown {
     const { reader } = this.#batch;
     const isAsDelete = action === 'restore' && this.#definition.trash === undefined;
     return this.#ask('delete', row, { before: before.row, action, reader: isAsDelete ? reader.withoutBatch : reader });
@@ -314,8 +323,10 @@ class RowChecker {
     const asChild = checkParents(row, after.row, this.#batch);
     if (asChild !== true) return asChild;
     const answer = this.#checkWrite(row, after);
+    if (answer !== true) return answer;
+    const asMove = checkMove(row, after.row, this.#batch);
     // This comes last, so that only a permitted write learns which values are taken.
-    return answer === true ? checkUnique(row, after.row, this.#batch) : answer;
+    return asMove === true ? checkUnique(row, after.row, this.#batch) : asMove;
   }
 
   #checkWrite(row: ProposedRow, after: RowState): unknown {

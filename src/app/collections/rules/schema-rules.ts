@@ -35,6 +35,7 @@ import { type Definition, isDefinition } from '../schema/definition.ts';
 import type { Fields } from '../schema/fields.ts';
 import { keepIndexes } from '../indexes/member-indexes.ts';
 import { describeCollection } from '../schema-description/describe.ts';
+import type { DeleteRule } from './move-rules.ts';
 import { isRemoval } from './proposed-row.ts';
 import { type Changed, type RowRules, rowRules, type RowRulesOptions } from './row-rules.ts';
 import { schemaRule, type SchemaRuleOptions } from './rule.ts';
@@ -128,7 +129,7 @@ interface ValidatedKeys extends Area {
 
 const NO_CLAIMS: AppClaims = Object.freeze({});
 
-class SchemaChecker implements BatchRule {
+class SchemaChecker implements BatchRule, DeleteRule {
   readonly needsRestores: boolean;
   readonly definitions: readonly object[];
   readonly keepIndexes = keepIndexes;
@@ -179,6 +180,12 @@ class SchemaChecker implements BatchRule {
     for (const change of changes) yield { path: change.path, ask: () => this.#checkPlace(change, batch) };
     for (const [path, write] of writesIn(batch)) yield { path, ask: () => this.#checkValue(write, batch) };
     for (const { rows } of this.#collections) yield* rows.questionsAbout(batch);
+  }
+
+  refusesDelete(...[row, action, batch]: Parameters<DeleteRule['refusesDelete']>): boolean {
+    const best = Math.max(0, ...batch.rules.flatMap(scopeOf).map(({ spaces }) => matchLength(spaces, batch.space)));
+    if (matchLength(this.scope.spaces, batch.space) < best) return false;
+    return this.#collections.some(({ rows }) => (rows as BatchRule & DeleteRule).refusesDelete(row, action, batch));
   }
 
   #checkPlace(change: Change, batch: ProposedBatch): true | string {
