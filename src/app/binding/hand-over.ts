@@ -6,13 +6,16 @@
  *     it is offline, but has synced before   the page may come from a cache, and be older than the device
  *     this tab writes to the rows            the user must see that write
  *
- * Invariant: once a query has shown the device's rows, it does not return to those of the server.
+ * Invariant: after that, a query does not return to the rows of the server.
+ *
+ * The server's rows answer only the options that they came with. With others, an open store answers at once.
  */
 import { nameAt } from '../../../crdts/encoding/path.ts';
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { AppStore } from '../../api/store/app-store.ts';
 import type { Write } from '../../runtime/node/write.ts';
 import { type Collection, localCollection } from '../collections/collection.ts';
+import { keyOfQuery } from '../collections/queries/query-key.ts';
 import type { Definition } from '../collections/schema/definition.ts';
 import type { Fields } from '../collections/schema/fields.ts';
 import { liveCatchUp } from '../live/catch-up.ts';
@@ -23,7 +26,8 @@ import { isUnrecorded } from '../live/unrecorded.ts';
 export interface WithServerRows<R> {
   /**
    * The result of the same query on the server that has rendered the page. The query returns these rows until the device has caught
-   * up, is offline after an earlier sync, or writes to the collection. The store need not be open for that.
+   * up, is offline after an earlier sync, or writes to the collection. The store need not be open for that. If the other
+   * options change and the rows do not, an open store answers.
    */
   readonly serverRows?: readonly R[] | undefined;
 }
@@ -36,6 +40,16 @@ export function withoutServerRows<R, Options extends object>(
   const { serverRows, ...rest } = options;
   if (serverRows === undefined || Array.isArray(serverRows)) return [serverRows, rest as Options];
   throw new HearsayError('InvalidOption', 'serverRows must be an array of rows. Await the query on the server.');
+}
+
+const firstOptions = new WeakMap<object, string>();
+
+/** Returns true if the rows came with other options. Functions are not compared, because an inline one is new in each render. */
+export function areStale(serverRows: readonly unknown[], options: object = {}): boolean {
+  const compared = Object.entries(options).filter(([, value]) => value !== undefined && typeof value !== 'function');
+  const key = keyOfQuery(Object.fromEntries(compared));
+  if (!firstOptions.has(serverRows)) firstOptions.set(serverRows, key);
+  return firstOptions.get(serverRows) !== key;
 }
 
 const known = new WeakMap<object, Live<boolean>>();

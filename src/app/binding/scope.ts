@@ -16,7 +16,7 @@ import type { Fields } from '../collections/schema/fields.ts';
 import type { Live } from '../live/live.ts';
 import { liveStatus } from '../live/status.ts';
 import { Draft } from './draft.ts';
-import { liveIsHandedOver, withoutServerRows, type WithServerRows } from './hand-over.ts';
+import { areStale, liveIsHandedOver, withoutServerRows, type WithServerRows } from './hand-over.ts';
 import { isSaved, startCounting } from './saved.ts';
 import { snapshotOf } from './snapshot.ts';
 
@@ -92,7 +92,10 @@ export class Scope {
     provided: (QueryOptions<F> & Including<I> & WithServerRows<RowWith<F, I>>) | undefined,
   ): readonly RowWith<F, I>[] {
     const [serverRows, options] = withoutServerRows<RowWith<F, I>, QueryOptions<F> & Including<I>>(provided);
-    if (serverRows !== undefined && !(this.isOpen && read(liveIsHandedOver(this.data, definition)))) return serverRows;
+    if (serverRows !== undefined) {
+      const isStale = areStale(serverRows, options);
+      if (!this.isOpen || !(isStale || read(liveIsHandedOver(this.data, definition)))) return serverRows;
+    }
     return this.selected(read, definition, options, (rows, copy) => rows.query(copy));
   }
 

@@ -27,7 +27,7 @@ import { type LiveStatus, liveStatus } from '../live/status.ts';
 import { live, type LiveItem, type LiveKey } from '../live/values.ts';
 import type { Write } from '../../runtime/node/write.ts';
 import type { AppStore } from '../../api/store/app-store.ts';
-import { liveIsHandedOver, withoutServerRows, type WithServerRows } from '../binding/hand-over.ts';
+import { areStale, liveIsHandedOver, withoutServerRows, type WithServerRows } from '../binding/hand-over.ts';
 import { isSaved, startCounting } from '../binding/saved.ts';
 import type { Live } from '../live/live.ts';
 import { opened, useData, useDataIfOpen, useStore } from './provider.ts';
@@ -67,7 +67,7 @@ export function useQuery<F extends Fields, I extends Include = Nothing>(
   const data = useDataIfOpen();
   const [serverRows, query] = withoutServerRows<RowWith<F, I>, QueryOptions<F> & Including<I>>(options);
   const isHandedOver = useLive<boolean | undefined>(data && serverRows ? liveIsHandedOver(data, definition) : UNUSED);
-  const showsServerRows = serverRows !== undefined && isHandedOver !== true;
+  const showsServerRows = serverRows !== undefined && isHandedOver !== true && !(areStale(serverRows, query) && data);
   const rows = useLive<readonly RowWith<F, I>[] | undefined>(
     showsServerRows ? UNUSED : localCollection(opened(data), definition).query(query),
   );

@@ -5,6 +5,7 @@ import { expect, test } from 'vitest';
 import { createSSRApp, defineComponent, h } from 'vue';
 import { renderToString as renderVue } from 'vue/server-renderer';
 import { liveIsHandedOver } from '../../../../src/app/binding/hand-over.ts';
+import { Scope } from '../../../../src/app/binding/scope.ts';
 import { collection, defineCollection, seed } from '../../../../src/app/collections/index.ts';
 import { liveCatchUp } from '../../../../src/app/live/index.ts';
 import * as react from '../../../../src/app/react/index.ts';
@@ -71,6 +72,22 @@ test("React renders the server's rows on a server, and another hook names the cu
   expect(() => render(() => [...react.useQueryIds(todos)])).toThrow(/a server never opens it.*useIsOpen/);
   const promised = Promise.resolve(serverRows) as never;
   expect(() => render(() => react.useQuery(todos, { serverRows: promised }) as never)).toThrow(/Await the query/);
+});
+
+test("an open store answers once the options differ from those of the server's rows", async () => {
+  const { proxy } = await openProxied();
+  proxy.cut();
+  const store = await openStore({ storage: 'memory', role: 'leaf', join: [proxy.url] });
+  const rows = [...serverRows];
+  const optionsFor = (title: string) => ({ where: { title }, serverRows: rows });
+  const inReact = (title: string) => {
+    const List = () => react.useQuery(todos, optionsFor(title)).length;
+    return renderToString(createElement(react.StoreProvider, { store }, createElement(List)));
+  };
+  const scope = new Scope({ store: () => store }, '');
+  const inOthers = (title: string) => scope.query((live) => live.get(), todos, optionsFor(title)).length;
+  expect(['Tea', 'Tea', 'Rice'].map(inReact)).toEqual(['1', '1', '0']);
+  expect(['Tea', 'Rice'].map(inOthers)).toEqual([1, 0]);
 });
 
 test("Vue renders the server's rows or the fallback on a server", async () => {
