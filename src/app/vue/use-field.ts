@@ -16,6 +16,7 @@ import {
 } from '../binding/input.ts';
 import { assign, modelOf } from '../binding/model.ts';
 import type { Definition, Editable, Fields } from '../collections/index.ts';
+import { useModelReset } from './model-reset.ts';
 import { useScope } from './provider.ts';
 import { useComputed } from './use-live.ts';
 
@@ -64,6 +65,7 @@ export function useField<F extends Fields, Name extends keyof F & string>(
   const drafts = useScope().drafts(definition, name);
   const draft = (): Draft => drafts(toValue(id));
   const shown = useComputed((read) => read(draft().shown));
+  useModelReset();
   const listeners = {
     onInput: ({ target }: Sent): void => enter(draft(), target as Control),
     onFocus: ({ target }: Sent): void => draft().focus(target as Control),

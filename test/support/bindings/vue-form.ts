@@ -39,6 +39,9 @@ export const Form = defineComponent(() => {
       model('textarea', { id: 'note' }, note),
       h('input', { id: 'isUrgent', type: 'checkbox', ...isUrgent.props }),
       [1, 2].map((n) => h('input', { id: `size${n}`, type: 'radio', ...size.option(n) })),
+      // Vue sets these two only when their value changes.
+      model('input', { id: 'isUrgentModel', type: 'checkbox' }, isUrgent),
+      model('input', { id: 'sizeModel', type: 'radio', value: 1 }, size),
       TAGS.map((tag) => model('input', { id: tag, type: 'checkbox', value: tag }, tags)),
       h('select', { id: 'days', multiple: true, ...days.props }, [h('option', '1'), h('option', '2')]),
       h('input', { id: 'due', type: 'date', ...due.props }),

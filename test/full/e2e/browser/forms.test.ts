@@ -193,7 +193,7 @@ describe.skipIf(findBrowser() === undefined).each(['react-page.tsx', 'vue-page.t
     await page.click('#cancel');
     await shows(form);
     await page.evaluate(() => document.forms[0]!.reset());
-    await shows(form);
+    await shows({ ...form, ...(file.startsWith('vue') && { isUrgentModel: true, sizeModel: true }) });
     await page.focus('#note');
     await page.keyboard.press('End');
     await page.keyboard.type('!');
