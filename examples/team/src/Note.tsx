@@ -1,29 +1,26 @@
-/** The team's note: a Yjs document in a TipTap editor, with the cursors of the others. */
-import { type ChainedCommands, Editor } from '@tiptap/core';
-import { Collaboration } from '@tiptap/extension-collaboration';
-import { CollaborationCaret } from '@tiptap/extension-collaboration-caret';
-import { StarterKit } from '@tiptap/starter-kit';
+/**
+ * The team's note, with the cursors of the others. It is Markdown in one flat `Y.Text`. Editors that store a tree of paragraphs
+ * join two by copying one and deleting it, with what others have typed in it meanwhile.
+ */
+import { standardKeymap } from '@codemirror/commands';
+import { EditorState } from '@codemirror/state';
+import { EditorView, keymap } from '@codemirror/view';
 import { refusedActions, withheldWrites } from 'hearsay/accounts';
 import { useLive, useSpace, useStatus } from 'hearsay/react';
 import { HearsayProvider, refusedDocument, refusedPassages } from 'hearsay/yjs';
-import { useEffect, useRef, useState } from 'react';
+import { useEffect, useRef } from 'react';
+import { yCollab, yUndoManagerKeymap } from 'y-codemirror.next';
 import * as Y from 'yjs';
+import { convertTipTap } from './from-tiptap.ts';
+import { continueList, markdownStyles, TOOLS } from './markdown.ts';
 import { NOTE } from './schema.ts';
 import { colorOf, useSession } from './ui.tsx';
-
-const TOOLS = [
-  { name: 'bold', label: 'Bold', toggle: (chain: ChainedCommands) => chain.toggleBold() },
-  { name: 'italic', label: 'Italic', toggle: (chain: ChainedCommands) => chain.toggleItalic() },
-  { name: 'heading', label: 'Heading', toggle: (chain: ChainedCommands) => chain.toggleHeading({ level: 2 }) },
-  { name: 'bulletList', label: 'List', toggle: (chain: ChainedCommands) => chain.toggleBulletList() },
-];
 
 export default function Note({ mayEdit }: { mayEdit: boolean }) {
   const { user, name } = useSession();
   const space = useSpace();
   const element = useRef<HTMLDivElement>(null);
-  const editor = useRef<Editor>(null);
-  const [active, setActive] = useState<string[]>([]);
+  const editor = useRef<EditorView>(null);
   // A document cannot take an edit back. After a refusal the editor starts again from what is stored, and stays locked
   // until the user has dismissed their version, which more typing would replace.
   const isRefused = useLive(refusedActions(space), (actions) => actions.some(({ documents }) => documents.length > 0));
@@ -33,18 +30,24 @@ export default function Note({ mayEdit }: { mayEdit: boolean }) {
   useEffect(() => {
     const doc = new Y.Doc();
     const provider = new HearsayProvider(space, NOTE, doc);
-    const created = new Editor({
-      element: element.current,
-      editable: isEditable,
-      editorProps: { attributes: { role: 'textbox', 'aria-label': 'Team note', 'aria-multiline': 'true' } },
+    const shown = isEditable ? doc : copyOf(doc);
+    convertTipTap(shown);
+    provider.on('synced', () => convertTipTap(shown));
+    provider.awareness.setLocalStateField('user', { name, color: colorOf(user), colorLight: `${colorOf(user)}33` });
+    const text = shown.getText('text');
+    const created = new EditorView({
+      parent: element.current!,
+      doc: text.toJSON(),
       extensions: [
-        // Collaboration has its own undo, which leaves the changes of others alone. A trailing node would be an edit
-        // that a viewer makes by opening the note.
-        StarterKit.configure({ undoRedo: false, trailingNode: false }),
-        Collaboration.configure({ document: doc }),
-        CollaborationCaret.configure({ provider, user: { name, color: colorOf(user) } }),
+        yCollab(text, provider.awareness),
+        // The undo of Yjs leaves the changes of others alone.
+        keymap.of([...yUndoManagerKeymap, ...TOOLS, { key: 'Enter', run: continueList }, ...standardKeymap]),
+        markdownStyles,
+        EditorView.lineWrapping,
+        EditorView.editable.of(isEditable),
+        EditorState.readOnly.of(!isEditable),
+        EditorView.contentAttributes.of({ 'aria-label': 'Team note', spellcheck: 'true', autocapitalize: 'sentences' }),
       ],
-      onTransaction: ({ editor }) => setActive(TOOLS.map(({ name }) => name).filter((name) => editor.isActive(name))),
     });
     editor.current = created;
     return () => {
@@ -58,15 +61,14 @@ export default function Note({ mayEdit }: { mayEdit: boolean }) {
     <div className="card note">
       {isEditable && (
         <div className="tools">
-          {TOOLS.map(({ name, label, toggle }) => (
+          {TOOLS.map(({ label, run }) => (
             <button
-              key={name}
+              key={label}
               className="quiet"
               data-repeats
-              aria-pressed={active.includes(name)}
               // Keeps the focus in the editor, so that a phone's keyboard stays open.
               onMouseDown={(event) => event.preventDefault()}
-              onClick={() => editor.current && toggle(editor.current.chain().focus()).run()}
+              onClick={() => editor.current && run(editor.current)}
             >
               {label}
             </button>
@@ -78,6 +80,14 @@ export default function Note({ mayEdit }: { mayEdit: boolean }) {
   );
 }
 
+/** Converting an old note is an edit, so a user who may not edit sees a copy that follows the document. */
+function copyOf(doc: Y.Doc) {
+  const copy = new Y.Doc();
+  Y.applyUpdate(copy, Y.encodeStateAsUpdate(doc));
+  doc.on('update', (update: Uint8Array) => Y.applyUpdate(copy, update));
+  return copy;
+}
+
 /** The user's version of a note that was not saved, for them to copy. Without the stored note, only what they typed is left. */
 export function NoteDraft() {
   const space = useSpace();
@@ -86,21 +96,18 @@ export function NoteDraft() {
   const hasNote = useStatus(({ local, hasSynced }) => local?.state === 'held' && hasSynced);
   useEffect(() => {
     const doc = hasNote ? refusedDocument(space, NOTE) : null;
-    const paragraphOf = (text: string) => ({ type: 'paragraph', content: text ? [{ type: 'text', text }] : [] });
-    const editor = new Editor({
-      element: element.current,
-      editable: false,
-      editorProps: { attributes: { role: 'textbox', 'aria-label': 'Your version of the note' } },
-      extensions: [
-        StarterKit.configure({ undoRedo: false, trailingNode: false }),
-        ...(doc ? [Collaboration.configure({ document: doc })] : []),
-      ],
-      ...(doc === null && { content: { type: 'doc', content: refusedPassages(space, NOTE).map(paragraphOf) } }),
-    });
-    return () => {
-      editor.destroy();
-      doc?.destroy();
-    };
+    if (doc) convertTipTap(doc);
+    element.current!.textContent = doc?.getText('text').toJSON() ?? refusedPassages(space, NOTE).join('\n');
+    doc?.destroy();
   }, [space, hasNote, refused, withheld]);
-  return <div className="card draft" ref={element} />;
+  return (
+    <div
+      className="card draft"
+      role="textbox"
+      aria-readonly
+      aria-label="Your version of the note"
+      tabIndex={0}
+      ref={element}
+    />
+  );
 }

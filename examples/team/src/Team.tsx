@@ -34,7 +34,7 @@ export function Team({ team, tab = 'tasks' }: { team: string; tab?: string }) {
     setHistory(created);
     return () => created.close();
   }, [space]);
-  // The note's editor is a third of the app's code, so it loads after the tasks. If that fails, the tab Note reports it.
+  // The note's editor is a large part of the app's code, so it loads after the tasks. If that fails, the tab Note reports it.
   useEffect(() => {
     if (!isLoading) loadNote().catch(() => {});
   }, [isLoading]);

@@ -268,6 +268,16 @@ test.skipIf(command === undefined)('two users work in a team, until one is demot
   for (const page of [ann, bob]) await go(page, 'Note');
   await ann.getByLabel('Team note').fill('Agenda');
   await has(bob.getByLabel('Team note'), 'Agenda');
+
+  // An offline sentence survives when somebody joins its paragraph.
+  await ann.keyboard.insertText('\nTea');
+  await has(bob.getByLabel('Team note'), 'Tea');
+  line.cut();
+  await bob.getByLabel('Team note').press('Control+End');
+  await bob.keyboard.insertText(' and cups');
+  for (const key of ['Home', 'Backspace']) await ann.keyboard.press(key);
+  line.mend();
+  await has(ann.getByLabel('Team note').locator('.cm-line'), /^Agenda.*Tea.* and cups/);
   await go(ann, 'People');
   await go(bob, 'Tasks');
 
