@@ -32,6 +32,8 @@ export interface SpaceAccess extends Host<Write> {
   readonly shared: SharedSpace;
   /** True for a closed handle of a space. Other handles may still write to the space. */
   readonly isClosed?: boolean | undefined;
+  /** That of a view's write options. */
+  readonly operationId?: string | undefined;
   /** Throws `SpaceUnavailable` in a member's handle of a space that it has yet to receive. */
   readonly checkReadable?: (() => void) | undefined;
   /** Returns all records of an outermost map, or undefined if the caller must use `scan`. */

@@ -51,6 +51,7 @@ import { KeptRows } from './queries/edited-rows.ts';
 import { LiveQuery, type Query, Sorted, type SortedRows } from './queries/query.ts';
 import { checkHasArrived, checkIsEditable, recordsToEdit, replacingHidden } from './writing/missing-rows.ts';
 import { changesSince } from './writing/whole-rows.ts';
+import { idInsertedBy } from './writing/repeated-insert.ts';
 import { deleteRow } from './writing/row-delete.ts';
 import { keyOfQuery } from './queries/query-key.ts';
 import {
@@ -372,10 +373,11 @@ export class Collection<F extends Fields> extends Opaque {
       this.#changeStocks(map, stocks);
     };
     const write = stocks.length === 0 ? writeRow() : this.#host.batch(writeWithStocks);
+    const storedId = idInsertedBy(write, this.#host, this.#table) ?? id;
     // Inside a batch, all writes are one object, so `id` cannot be set on it. Each insert returns a proxy instead.
     const result = new Proxy(write, {
       get: (_, name: keyof Write | 'id') => {
-        const member = name === 'id' ? id : write[name];
+        const member = name === 'id' ? storedId : write[name];
         return typeof member === 'function' ? member.bind(write) : member;
       },
     });

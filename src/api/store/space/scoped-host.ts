@@ -48,6 +48,10 @@ export class ScopedHost implements WritingHost {
     return this.#handle?.isClosed === true;
   }
 
+  get operationId(): string | undefined {
+    return this.#writeOptions?.operationId;
+  }
+
   get checkReadable(): (() => void) | undefined {
     return this.#handle?.checkReadable;
   }

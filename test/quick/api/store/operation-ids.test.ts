@@ -61,3 +61,13 @@ test.each(Object.keys(WRITES))('after the %s, a repeat writes nothing and any ot
   }
   expect(JSON.stringify([...store.scan()])).toEqual(before);
 });
+
+test.each([{}, { left: 2 }])('a repeated insert of %o returns the id of the first', async (values) => {
+  const store = await filledStore();
+  const insert = () => rows(store.with({ operationId: 'order-17' })).insert({ title: 'Tea', ...values });
+  const { id } = insert();
+  expect(collection(store, todos).get(id)?.title).toBe('Tea');
+  expect(insert().id).toBe(id);
+  await collection(store, todos).update(id, { title: 'Mate' });
+  expect(insert().id).toBe(id);
+});
