@@ -102,7 +102,9 @@ export class Leftovers {
   /** If the answer is about to change, the row is added again then. */
   #editsFor(map: Path): Edit[] {
     const host = this.#source.access;
-    if (host.shared.replica?.hasUnlistedEdits(map)) return this.#awaitListing(map);
+    // The replica does not know a follower tab's edit yet.
+    const isUnapplied = host.unapplied?.some(({ path }) => path.startsWith(map));
+    if (isUnapplied || host.shared.replica?.hasUnlistedEdits(map)) return this.#awaitListing(map);
     const others = unclaimedIn(host, map);
     if (others.length > 0 && deletionsKeeping(host, map).length > 0) {
       const dots = new Clock();
