@@ -320,7 +320,11 @@ test('a form that is out of date does not transform its values again', async () 
   void rows.insert({ id: 'x', price: 5 });
   const form = rows.get('x')!;
   void rows.update('x', { price: 7 });
-  void rows.update('x', { ...form, title: 'tea' });
+  const save = (): unknown => rows.update('x', { ...form, title: 'tea' });
+  expect(codeThrown(save)).toBe('InvalidRow');
+  // After this read, the old price counts as a change back.
+  expect(rows.get('x')?.price).toBe(700);
+  save();
   expect(rows.get('x')).toEqual({ id: 'x', title: 'tea', price: 500 });
 });
 
