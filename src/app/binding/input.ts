@@ -3,21 +3,11 @@ import { inForm } from '../collections/schema/conversion.ts';
 import type { Column } from '../collections/schema/definition.ts';
 import { isSame } from '../collections/schema/equality.ts';
 import { isValid, readingOf } from '../collections/schema/validation.ts';
+import type { Control } from './control.ts';
 import { isDateType, momentFrom, momentOf, textOfMoment } from './dates.ts';
 import type { Draft, Shown } from './draft.ts';
 
-/** An `<input>`, `<textarea>` or `<select>`. */
-export interface Control {
-  readonly value: string;
-  readonly type?: string;
-  readonly checked?: boolean;
-  readonly validity?: { readonly badInput: boolean };
-}
-
 export type FormControl = HTMLInputElement | HTMLTextAreaElement | HTMLSelectElement;
-
-/** What one radio button or checkbox stands for: an item of a set or an array, or else a value of the field. */
-export type Option<T> = T extends readonly (infer Item)[] ? Item : T;
 
 const NO_DATE = 'expected a date';
 

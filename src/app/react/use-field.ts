@@ -6,17 +6,16 @@ import { Draft } from '../binding/draft.ts';
 import { momentOf } from '../binding/dates.ts';
 import {
   choose,
-  type Control,
   enter,
   type FormControl,
   isChosen,
   leave,
   onOptions,
-  type Option,
   show,
   textOf,
   textsOf,
 } from '../binding/input.ts';
+import type { Control, Option } from '../binding/control.ts';
 import { assign } from '../binding/model.ts';
 import { useData } from './provider.ts';
 import { useLive } from './use-live.ts';

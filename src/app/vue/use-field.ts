@@ -2,18 +2,8 @@
 import { type MaybeRefOrGetter, shallowRef, toValue, type VNode } from 'vue';
 import { isDateType } from '../binding/dates.ts';
 import type { Draft } from '../binding/draft.ts';
-import {
-  choose,
-  type Control,
-  enter,
-  type FormControl,
-  isChosen,
-  leave,
-  onOptions,
-  type Option,
-  show,
-  textOf,
-} from '../binding/input.ts';
+import { choose, enter, type FormControl, isChosen, leave, onOptions, show, textOf } from '../binding/input.ts';
+import type { Control, Option } from '../binding/control.ts';
 import { assign, modelOf } from '../binding/model.ts';
 import type { Definition, Editable, Fields } from '../collections/index.ts';
 import { useModelReset } from './model-reset.ts';
