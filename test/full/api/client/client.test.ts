@@ -1019,7 +1019,7 @@ describe('without Node', () => {
     expect(
       inputs.filter(
         (path) =>
-          !/^(crdts\/|node_modules\/@exodus\/bytes\/|src\/api\/client\/|src\/(api\/http\/(json|path-names)|core\/(cluster\/backoff|protocol\/files)|platform\/(auth\/jwt|transport\/sealed-http\/contract)|platform\/system\/(abort|on-abort|base64|network-reason))\.ts)/.test(
+          !/^(crdts\/|node_modules\/@exodus\/bytes\/|src\/api\/client\/|src\/(api\/http\/(json|path-names)|core\/(cluster\/backoff|protocol\/files)|platform\/(auth\/jwt|transport\/sealed-http\/contract)|platform\/system\/(abort|on-abort|base64|media-types|network-reason))\.ts)/.test(
             path,
           ),
       ),
