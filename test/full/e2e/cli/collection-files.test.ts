@@ -171,7 +171,7 @@ test('an export has the rows that the app shows, also from a backup and a direct
   const stored = { orphan: { title: 'O', epic: 'gone' }, hidden: {}, kept: { title: 'K', after: 'gone', due: 'soon' } };
   for (const [id, fields] of Object.entries(stored))
     for (const [name, value] of Object.entries({ ...fields, id })) await from.store.map(`jobs/${id}`).set(name, value);
-  await from.jobs.update('kept', { made: new Date(0) });
+  await from.jobs.update('kept', { made: new Date(5_000) });
   const shown = from.jobs.query().get();
   const expectRestored = async (file: string): Promise<void> => {
     const to = await member();
