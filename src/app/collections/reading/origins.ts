@@ -49,6 +49,8 @@ export class Origins {
   readonly #afterTurn: (end: () => void) => void;
   /** Stands for the running code, once that has read a row. */
   #turn: object | undefined;
+  /** The `#turn` in which a live value was last asked for its rows. It may answer without reading any. */
+  queriedIn: object | undefined;
   /** By row id, the latest last. */
   readonly #histories = new Map<string, History>();
 
@@ -70,9 +72,17 @@ export class Origins {
   noteRead(id: string): void {
     const history = this.#histories.get(id);
     if (history === undefined) return;
-    if (this.#turn === undefined) this.#afterTurn(() => (this.#turn = undefined));
     history.saved.clear();
-    history.readIn = this.#turn ??= {};
+    history.readIn = this.#currentTurn();
+  }
+
+  noteQuery(): void {
+    if (this.#histories.size > 0) this.queriedIn = this.#currentTurn();
+  }
+
+  #currentTurn(): object {
+    if (this.#turn === undefined) this.#afterTurn(() => (this.#turn = undefined));
+    return (this.#turn ??= {});
   }
 
   /** Call with a version that was read, at the latest before a newer one is. */
@@ -130,7 +140,7 @@ export class Origins {
   /** Throws if `values` take back what others have changed before `latest`, and have nothing of it. */
   #refuseOlder(values: Parts, latest: Parts, history: History): void {
     const names = [...this.#definition.columns.keys()];
-    const isFresh = history.readIn !== undefined && history.readIn === this.#turn;
+    const isFresh = this.#turn !== undefined && [history.readIn, this.queriedIn].includes(this.#turn);
     // A change of a single field is a toggle.
     if (isFresh || names.filter((name) => !isSame(values[name], latest[name])).length < 2) return;
     for (const { row: held, written } of history.versions) {

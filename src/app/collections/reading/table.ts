@@ -180,7 +180,10 @@ export class Table {
   cursor(id?: string): TableCursor {
     const cursor = new Cursor(this.hub, id === undefined ? this.prefix : this.pathOf(id));
     return {
-      pull: (apply) => cursor.pull((paths) => apply(paths && this.#idsOf(paths))),
+      pull: (apply) => {
+        cursor.pull((paths) => apply(paths && this.#idsOf(paths)));
+        this.origins.noteQuery();
+      },
       follow: (wake) => {
         // The table follows too, so that writes to other keys cannot push it out of the hub's log.
         const stops = [cursor.follow(wake), this.#hold()];

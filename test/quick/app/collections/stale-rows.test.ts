@@ -6,7 +6,7 @@ import { refusedActions } from '../../../../src/app/accounts/index.ts';
 import { collection, counter, defineCollection, set, stock } from '../../../../src/app/collections/index.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { freePort } from '../../../support/network/ports.ts';
-import { afterEachTidy, codeThrown, openStore } from '../../../support/stores.ts';
+import { afterEachTidy, codeThrown, later, openStore } from '../../../support/stores.ts';
 
 afterEachTidy();
 
@@ -99,6 +99,22 @@ describe.each(['store', 'client'])('a whole row that is saved through a %s', (wa
     await mine.update('t', values);
     expect(theirs.get('t')).toMatchObject({ title: 'Again', done: false, votes: 3 });
   });
+});
+
+test('a row counts as fresh if a query has just returned it, but not if only a subscriber has read it', async () => {
+  const store = await openStore({ storage: 'memory' });
+  const [mine, theirs] = [collection(store, tasks), collection(store, defineCollection('tasks', fields()))];
+  for (const id of ['a', 'b']) await mine.insert({ id });
+  const query = mine.query();
+  later(query.subscribe(() => {}));
+  const [, old] = query.get();
+  for (const id of ['a', 'b']) await theirs.update(id, { done: true });
+  await nextTurn();
+  void mine.update('a', { title: 'Tea' });
+  expect(codeThrown(() => mine.update('b', { ...old!, title: 'Mend' }))).toBe('InvalidRow');
+  await nextTurn();
+  for (const row of query.get()) void mine.update(row.id, { ...row, done: false, title: 'Again' });
+  expect(theirs.count({ where: { done: false, title: 'Again' } }).get()).toBe(2);
 });
 
 describe('a write to a missing row', () => {
