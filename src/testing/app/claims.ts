@@ -5,6 +5,9 @@
  * A *claim* here is what a request that succeeds promises about one row. It has nothing to do with jobs. laws.ts lists
  * the laws.
  */
+import { keyPrefix, TYPE_BYTES } from '../../../crdts/encoding/path.ts';
+import { accessOf } from '../../api/access/contract.ts';
+import { unclaimedIn } from '../../app/local/unclaimed.ts';
 import { ID } from '../../../crdts/rows/row-layout.ts';
 import { fromAnswer, type Json } from '../../api/http/json.ts';
 import { namesIntoPath } from '../../api/http/path-names.ts';
@@ -107,6 +110,10 @@ export function breachOf(
   }
   return undefined;
 }
+
+/** True if the row is deleted and has edits that their writers have yet to list. A new row keeps those, as if they were concurrent. */
+export const meetsLateEdits = ({ key }: Claim, data: Store | Space): boolean =>
+  unclaimedIn(accessOf(data), keyPrefix(key) + TYPE_BYTES.map).length > 0;
 
 function rowInStore(data: Store | Space, definition: Definition, id: string): Parts | undefined {
   const host = hostOf(data);

@@ -18,7 +18,7 @@ import { collection } from '../../app/collections/collection.ts';
 import { describeCollection } from '../../app/collections/schema-description/describe.ts';
 import { unlessAborted } from '../../platform/system/abort.ts';
 import { Random } from '../kit/random.ts';
-import { breachOf, type Claim, claimsOf } from './claims.ts';
+import { breachOf, type Claim, claimsOf, meetsLateEdits } from './claims.ts';
 import { thrownBy } from './device.ts';
 import { violation } from './laws.ts';
 import { FAST, type Line, SLOW } from './network.ts';
@@ -163,7 +163,8 @@ export class Scripts {
     const { space } = run;
     const body: unknown = init.body === undefined ? undefined : JSON.parse(init.body);
     const breachesOf = (claim: Claim): (string | undefined)[] => space.members.map((data) => breachOf(claim, data));
-    const claims = space.isDeleted ? [] : this.#claimsOf(url, init, body);
+    const isPlain = (claim: Claim): boolean => !space.members.some((data) => meetsLateEdits(claim, data));
+    const claims = space.isDeleted ? [] : this.#claimsOf(url, init, body).filter(isPlain);
     const open = claims.map((claim): OpenClaim => ({ claim, space, before: breachesOf(claim), written: [] }));
     const endedBefore = this.#requests.ended;
     this.#requests.begun++;

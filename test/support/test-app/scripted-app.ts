@@ -81,11 +81,8 @@ export const scriptedApp = ({
       unlessMissing(() => collections.tasks.update(random.pick(IDS), { title: user })),
     vote: ({ collections, random }) =>
       unlessMissing(() => collections.tasks.update(random.pick(IDS), { votes: { add: 1 } })),
-    // A new row with the id would show the tag of a deleted one until that is listed (docs/reference/DELETES.md), against law 13.
-    tag({ collections, random, user }) {
-      const id = random.pick(IDS);
-      return collections.tasks.get(id) && collections.tasks.update(id, { tags: [user] });
-    },
+    tag: ({ collections, random, user }) =>
+      unlessMissing(() => collections.tasks.update(random.pick(IDS), { tags: [user] })),
     remove: ({ collections }) => unlessMissing(() => collections.tasks.delete('c')),
   },
   scripts: SCRIPTS,
