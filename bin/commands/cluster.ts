@@ -7,6 +7,7 @@ import {
   keyInUse,
   loadKey,
   openReadOnly,
+  parseKey,
   saveKey,
   type SpaceRight,
 } from '../../src/index.ts';
@@ -19,7 +20,7 @@ import { EXIT, Failure, usageFailure } from '../output/failure.ts';
 import { lagText, memberLagText, membershipText, phiText, releaseText, secondsText } from '../formats/format.ts';
 import { memberOf, PREFIX_MIN } from '../access/members.ts';
 import { isTerminal, note, oneLine, print, printJson, table } from '../output/output.ts';
-import { isLoopbackHost } from '../system/platform.ts';
+import { isLoopbackHost, withVariable } from '../system/platform.ts';
 import { appUrlOf, inviteUrl, qrLines } from '../output/qr.ts';
 import { noteSharedSetup, sharedSetupOf } from '../service/shared-setup.ts';
 import { sourceOf, type NodeOptions } from '../access/source.ts';
@@ -96,36 +97,54 @@ export interface InviteOptions extends NodeOptions {
   readonly revoke?: string;
 }
 
-/** The key is never sent over HTTP. It is read from the data directory, so the user needs read access to that. */
 export async function invite({ dir, json, ...options }: InviteOptions): Promise<void> {
   if (options.qr === true) throw usageFailure('--qr requires --app.');
   if (options.name !== undefined) throw usageFailure('--name requires --app.');
   const status = dir === undefined ? await statusAt(options) : null;
   const home = dir ?? status?.storage.dir ?? null;
-  const key = home === null ? undefined : keyIn(home);
-  if (key === undefined) {
-    const hint =
-      status?.role === 'leaf'
-        ? 'A leaf never has the key. Run this command on a member.'
-        : 'Start the node with --lan or --host so that it has a key and other nodes can join.';
-    throw new Failure(EXIT.failed, 'KeyMissing', 'Cannot create an invitation: no cluster key was found.', { hint });
-  }
+  const saved = home === null ? undefined : keyIn(home);
+  const key = saved ?? (await keyOfProgram(status, home, options));
   const addresses = outsideAddressesOf(status);
   const isOnLan = status === null || status.peers.discovery !== null;
+  const isOnSwarm = status !== null && status.peers.swarmConnections !== null;
   const { cluster = null, writeRules } = status ?? (await statusIn(home as string));
-  const [command, setup] = sharedSetupOf(home as string, status, writeRules !== undefined);
+  const [command, setup] = sharedSetupOf(home, status, writeRules !== undefined);
   // A new member assumes the cluster id that is derived from the key (`foundingId`). If the cluster has another id, the
   // command must pass it, or two new members that meet each other first would keep the derived one.
-  const start = command + (cluster === null || cluster === key.foundingId ? '' : ` --cluster-id ${cluster}`);
+  const id = cluster === key.foundingId ? null : cluster;
+  const start = command + (id === null ? '' : ` --cluster-id ${id}`);
   const lines = [
     ...(isOnLan ? [inviteLine(start, key, null)] : []),
     ...addresses.slice(0, 1).map((address) => inviteLine(start, key, address)),
+    ...(isOnSwarm ? [withVariable('HEARSAY_KEY', key.text(), `${start} --swarm`)] : []),
   ];
   if (json) return printJson({ key: key.text(), addresses, lines, setup });
   if (lines.length === 0) throw outOfReach();
   note('Anyone who has this key can join the cluster as a member. Run this on another machine:');
   for (const line of lines) await print(line);
   noteSharedSetup(setup);
+  if (saved !== undefined) return;
+  const ids = id === null ? '' : `, and cluster: '${id}'`;
+  note('', `To join with your own program instead, pass this key to open() as the option key${ids}.`);
+}
+
+/** A program passes its key to `open`, and may keep it in a keychain. So the node saves none, and only tells its owner. */
+async function keyOfProgram(status: Status | null, dir: string | null, address: NodeAddress): Promise<ClusterKey> {
+  const given = process.env['HEARSAY_KEY']?.trim();
+  if (status === null && dir !== null && given) return keyInUse(dir, parseKey(given));
+  if (status?.role === 'member' && status.peers.refusedProofs !== null) {
+    const { json } = await askWithEitherScheme(address, (client) =>
+      client.request<{ secret: string }>('POST', '/v1/cluster-key/reveal', { body: {} }),
+    );
+    return parseKey(json.secret);
+  }
+  const hint =
+    status === null
+      ? 'If a program passes the key to open(), set HEARSAY_KEY to it, or use --url while the program listens.'
+      : status.role === 'leaf'
+        ? 'A leaf never has the key. Run this command on a member.'
+        : 'Start the node with --lan or --host, or pass a key to open(), so that other nodes can join.';
+  throw new Failure(EXIT.failed, 'KeyMissing', 'Cannot create an invitation: no cluster key was found.', { hint });
 }
 
 /** Returns the addresses at which other machines can reach the node, best first. */

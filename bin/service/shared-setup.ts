@@ -42,9 +42,13 @@ export function joinCommand(flags: Flags): string {
   return [start, ...wordsOf(lacking).flat().map(shellQuote)].join(' ');
 }
 
-/** `status` is null for a stopped node. `hasRules` says whether its cluster has write rules. */
-export function sharedSetupOf(dir: string, status: Status | null, hasRules: boolean): [start: string, SharedSetup] {
-  const own = setupIn(dir);
+/** `status` is null for a stopped node, and `dir` for one in memory. `hasRules` says whether its cluster has write rules. */
+export function sharedSetupOf(
+  dir: string | null,
+  status: Status | null,
+  hasRules: boolean,
+): [start: string, SharedSetup] {
+  const own = dir === null ? UNKNOWN : setupIn(dir);
   // The port matters only as part of the app's origin.
   const flags = filterFlags(own.flags, (name) => SHARED.test(name) || (name === 'port' && 'serve' in own.flags));
   const areRulesUnknown = hasRules && !('rules' in flags || 'backend' in flags);

@@ -1,5 +1,8 @@
-/** Routes that replace the cluster key. No key passes through them, only the ids of keys. */
+/** Routes that replace the cluster key. Only the node's owner can get a key from them. All others get the ids of keys. */
 import { HearsayError } from '../../../../crdts/errors/error.ts';
+import { plainAddress } from '../../../platform/auth/owner.ts';
+import { isLoopback } from '../../diagnosis/text.ts';
+import { isProxied } from '../server/browsers.ts';
 import { type RunningNode, runningNodeOf } from '../../types/running-node.ts';
 import { type Answer, type Call, json, type Route } from '../route.ts';
 import { BOOLEAN, ID, list, NUMBER, object, oneOf, orNull, TEXT } from '../schema.ts';
@@ -82,6 +85,17 @@ export const CLUSTER_KEY_ROUTES: readonly Route[] = [
   },
   {
     method: 'POST',
+    path: '/v1/cluster-key/reveal',
+    /** `hearsay invite` uses it if a program has passed the key to `open`. Other tokens, pages and other machines get `NotPermitted`. */
+    summary: "Get the current cluster key, with the owner's token only",
+    needs: 'admin',
+    body: object({}),
+    answer: json(object({ secret: TEXT })),
+    codes: ['KeyMissing'],
+    handle: reveal,
+  },
+  {
+    method: 'POST',
     path: '/v1/token-exchange',
     /** The new token has the same id, rights and expiry. Outside a rotation, it is the same token. */
     summary: "Exchange the request's token for one of the current cluster key",
@@ -97,6 +111,22 @@ function keysOf({ store }: Call): NonNullable<RunningNode['keys']> {
   const keys = runningNodeOf(store)?.keys;
   if (keys !== undefined) return keys;
   throw new HearsayError('KeyMissing', 'This node has no cluster key. Use a running member that has one.');
+}
+
+/**
+ * An `admin` token can be revoked, and must not become a member. The console's link has the owner's token too, so
+ * pages, other machines and the visitors of a proxy are refused.
+ */
+function reveal(call: Call): Answer {
+  const { keyring } = keysOf(call);
+  const { caller, headers, store } = call;
+  const from = plainAddress(call.from);
+  const isHere = isLoopback(from) || store.status().peers.machineAddresses?.includes(from) === true;
+  if (caller.token === null && isHere && headers['origin'] === undefined && !isProxied({ headers }))
+    return { json: { secret: keyring.current.text() } };
+  const text =
+    "Only the node's owner may read the cluster key. Run this on its machine, as its user and without a token.";
+  throw new HearsayError('NotPermitted', text);
 }
 
 async function exchange(call: Call): Promise<Answer> {

@@ -37,7 +37,7 @@ const PROXY_HEADERS = ['forwarded', 'x-forwarded-for', 'x-real-ip', 'via'] as co
  * Whether a proxy has forwarded the request. A proxy on this machine makes remote clients look local, so a node
  * without a key refuses such a request. Any program can send these headers, so they must never replace a token.
  */
-export const isProxied = ({ headers }: IncomingMessage): boolean =>
+export const isProxied = ({ headers }: { readonly headers: Readonly<Record<string, unknown>> }): boolean =>
   PROXY_HEADERS.some((name) => headers[name] !== undefined);
 
 export const isEncrypted = ({ socket }: IncomingMessage): boolean =>

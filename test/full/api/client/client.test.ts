@@ -669,6 +669,7 @@ describe('the routes', () => {
     'POST /v1/cluster-key/rotate': (c) => c.request('POST', '/v1/cluster-key/rotate', { body: {} }),
     'POST /v1/cluster-key/retire': (c) => c.request('POST', '/v1/cluster-key/retire', { body: {} }),
     'POST /v1/cluster-key/replace': (c) => c.request('POST', '/v1/cluster-key/replace', { body: {} }),
+    'POST /v1/cluster-key/reveal': (c) => c.request('POST', '/v1/cluster-key/reveal', { body: {} }),
     'POST /v1/token-exchange': (c) => c.request('POST', '/v1/token-exchange', { body: {} }),
     'POST /v1/collection/import': (c) =>
       c.request('POST', '/v1/collection/import', { body: { collection: 'a', rows: [] } }),

@@ -288,6 +288,8 @@ const CHECKED_ELSEWHERE = new Set<string>([
   'POST /v1/cluster-key/retire',
   'POST /v1/cluster-key/replace',
   'POST /v1/token-exchange',
+  // test/full/e2e/cli/embedded.test.ts
+  'POST /v1/cluster-key/reveal',
   // test/full/api/http/functions.test.ts
   'POST /v1/call',
   // test/full/api/http/invitations.test.ts
