@@ -15,6 +15,9 @@ import type {
   RecordPlace,
 } from '../../src/api/client/index.ts';
 import { stockChangeText, stockOf } from '../../src/api/diagnosis/stock.ts';
+import { counted } from '../../src/api/diagnosis/text.ts';
+import { isInternalField } from '../../src/api/text/internal-fields.ts';
+import { kindOf } from '../formats/documents.ts';
 import { EXIT, usageFailure } from '../output/failure.ts';
 import { isAddress, urlOfNode } from '../access/members.ts';
 import { note, oneLine, print, printJson } from '../output/output.ts';
@@ -120,6 +123,7 @@ async function compareByClocks(
   const page = { limit, all };
   const records = new Map<string, Both>();
   const totals = { first: 0, second: 0, mayMiss: false };
+  const internal = new InternalRecords();
   for (const [side, ask, clock] of [
     ['first', first, (b as ClockAnswer).clock],
     ['second', second, (a as ClockAnswer).clock],
@@ -128,7 +132,7 @@ async function compareByClocks(
       const answer = await ask.source.ask<Differences>('POST', '/v1/differences', {}, { clock, ...asked });
       totals[side] = answer.events;
       totals.mayMiss ||= answer.mayMissDeletes;
-      return answer;
+      return isJson ? answer : { ...answer, items: answer.items.filter((item) => !internal.add(item, ask.name)) };
     }, page);
     for await (const item of items) {
       const both = records.get(item.path) ?? { first: null, second: null };
@@ -149,12 +153,54 @@ async function compareByClocks(
       rows.push(...rowsOf(first, ofFirst), ...rowsOf(second, ofSecond));
     }
   }
-  for (const line of rowsText(HEAD, rows)) await print(line);
+  for (const line of rowsText(HEAD, [...rows, ...internal.rows().map((row) => [...row, '', ''])])) await print(line);
   const contents =
     totals.first + totals.second > 0 ? 'unknown' : await (space ? digestedContentsOf : contentsOf)(first, second);
-  return summarize(first, second, totals, records.size, contents);
+  return summarize(first, second, totals, records.size + internal.size, contents);
 }
 
+/**
+ * Counts the records that mean nothing to a person one by one, such as the chunks of a file or document. Each kind gets
+ * one line after the user's data, and does not count for `--limit`.
+ */
+class InternalRecords {
+  readonly #paths = new Set<string>();
+  /** The paths of each line, by its cells as JSON. */
+  readonly #lines = new Map<string, Set<string>>();
+
+  /** Returns false for a user's record, which is not counted. */
+  add(record: RecordPlace & { readonly path: string }, side: string): boolean {
+    const kind = internalKindOf(record);
+    if (kind === undefined) return false;
+    const line = JSON.stringify([...kind, side]);
+    this.#lines.set(line, (this.#lines.get(line) ?? new Set<string>()).add(record.path));
+    this.#paths.add(record.path);
+    return true;
+  }
+
+  get size(): number {
+    return this.#paths.size;
+  }
+
+  /** The cells are the place, the type, the side and the count. Documents come first. */
+  rows(): string[][] {
+    return [...this.#lines]
+      .map(([line, { size }]) => [...(JSON.parse(line) as string[]), counted(size, 'record')])
+      .toSorted((a, b) => Number(a[1] === 'system') - Number(b[1] === 'system'));
+  }
+}
+
+function internalKindOf(place: RecordPlace): [where: string, type: string] | undefined {
+  const { key, fields = [], about = '' } = place;
+  // The last word of `about` is an id.
+  if (key === null) return [`(${oneLine(about.replace(/ \S*$/, ''))})`, 'system'];
+  if (kindOf(fields.at(-1) ?? '') !== undefined)
+    return [placeText({ ...place, fields: fields.slice(0, -1) }), 'document'];
+  return fields[0] === EDITED && isInternalField(key, fields) ? ['(edit marks of rows)', 'system'] : undefined;
+}
+
+/** The field in which every update of a row leaves its mark. */
+const EDITED = '~edited';
 /** The field in which the delete of a row leaves its mark. */
 const MARK = '~d';
 
@@ -260,6 +306,7 @@ async function compareDeeply(first: Side, second: Side, isJson: boolean): Promis
   let count = 0;
   if (buckets.length > 0) {
     const rows: string[][] = [];
+    const internal = new InternalRecords();
     using progress = new Progress('diff', 'records read');
     let scanned = 0;
     const read = (count: number): void => progress.show((scanned += count));
@@ -269,10 +316,13 @@ async function compareDeeply(first: Side, second: Side, isJson: boolean): Promis
       const what = mine === null ? `only on ${second.name}` : theirs === null ? `only on ${first.name}` : 'differs';
       const stock = stockOf(place);
       if (isJson) await printJson({ ...place, first: mine?.digest ?? null, second: theirs?.digest ?? null });
+      else if (internal.add(place, what)) continue;
       else if (stock === undefined) rows.push([placeText(place), place.type, what]);
       else if (!rows.at(-1)?.every((cell, i) => cell === stockRow(stock)[i])) rows.push(stockRow(stock));
     }
     progress.end();
+    for (const [where = '', type = '', what, records] of internal.rows())
+      rows.push([where, type, `${what} (${records})`]);
     for (const line of rowsText(['WHERE', 'TYPE', 'WHAT'], rows)) await print(line);
   }
   note(

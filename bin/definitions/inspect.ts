@@ -114,7 +114,7 @@ member, or is given as a directory, writes outside its prefixes may be listed.`,
     .action(async (options: ClockOptions) => (await import('../commands/clock.ts')).clock(options));
 
   withCursor(
-    listingCommand(program, 'find', 'Find records that have concurrent values, are large, or expire soon.'),
+    listingCommand(program, 'find', 'List the conflicts to look at, by row. Or find large or expiring records.'),
     'records',
   )
     .addArgument(new Argument('[what]').choices(['conflicts', 'large', 'expiring']).default('conflicts'))
@@ -127,7 +127,11 @@ member, or is given as a directory, writes outside its prefixes may be listed.`,
     )
     .addHelpText(
       'after',
-      examples('hearsay find', 'hearsay find large --bytes 1000 --prefix user:', 'hearsay find expiring --within 1d'),
+      examples(
+        'hearsay find conflicts',
+        'hearsay find large --bytes 1000 --prefix user:',
+        'hearsay find expiring --within 1d',
+      ),
     )
     .action(async (what: string, options: FindOptions) => (await import('../commands/find.ts')).find(what, options));
 }

@@ -4,20 +4,28 @@
  * index instead, soonest first. Each search is a generator that yields every few milliseconds.
  */
 import { isDeadlinePath } from '../../../crdts/deadlines/deadline-path.ts';
+import { MARK } from '../../../crdts/deletes/mark-path.ts';
+import { kindOfField } from '../../../crdts/documents/chunk-path.ts';
+import { toByteString } from '../../../crdts/encoding/bytes.ts';
+import { AT, TO } from '../../../crdts/lists/list-fields.ts';
+import { isTrashMark, ORDER, TRASHED, TRASHED_SUFFIX } from '../../../crdts/rows/row-layout.ts';
+import { descriptionIn } from '../protocol/files.ts';
 import { PATHS_END } from '../../../crdts/engine/engine.ts';
 import { isPresent } from '../../../crdts/handles/handles.ts';
 import {
   endOfPrefix,
+  keyPrefix,
   keyRange,
   keysPrefix,
   type ParsedPath,
   type Path,
   parsePath,
   SYSTEM,
+  typed,
 } from '../../../crdts/encoding/path.ts';
 import { type Entry, expiryOf, liveEntries, type StoredRecord } from '../../../crdts/records/record.ts';
 import { stockPrefix, stockRecordAt } from '../../../crdts/stocks/stock-path.ts';
-import { rivals } from '../../../crdts/types/register.ts';
+import { registerValue, rivals } from '../../../crdts/types/register.ts';
 import { isOff } from '../../../crdts/types/toggle.ts';
 import type { Value } from '../../../crdts/encoding/value.ts';
 import { unreachable } from '../protocol/unreachable.ts';
@@ -115,9 +123,10 @@ function foundIn(
     const isLarge = bytes >= least && row.entries.some(({ kind }) => kind === 'live');
     return isLarge ? { ...placeOf(path), bytes } : null;
   }
-  const { type } = parsePath(path);
+  const parsed = parsePath(path);
+  const { type } = parsed;
   const versions = concurrentVersions(type, row.entries, subject.nowMs);
-  if (versions.length < 2) return null;
+  if (versions.length < 2 || !isShown(subject, parsed)) return null;
   const listed = budget.first(versions);
   const values: Value[] = [];
   for (const entry of listed) {
@@ -137,7 +146,7 @@ function concurrentVersions(type: ParsedPath['type'], entries: readonly Entry[],
   const live = liveEntries(entries, nowMs);
   switch (type) {
     case 'register':
-      return rivals(entries, nowMs);
+      return distinct(rivals(entries, nowMs));
     case 'flag-disable-wins':
     case 'set-remove-wins': {
       const off = live.find(isOff);
@@ -151,6 +160,31 @@ function concurrentVersions(type: ParsedPath['type'], entries: readonly Entry[],
     default:
       return unreachable(type);
   }
+}
+
+/** Keeps the first of equal values. Two uploads of one file are equal, although each has its own id and time. */
+function distinct(versions: Entry[]): Entry[] {
+  if (versions.length < 2) return versions;
+  const seen = new Set<string>();
+  return versions.filter((entry) => {
+    const file = descriptionIn(payloadOf('register', entry));
+    const value = file === undefined ? toByteString(entry.body) : JSON.stringify([file.hash, file.name, file.type]);
+    return seen.size < seen.add(value).size;
+  });
+}
+
+/** False for bookkeeping, where nobody has a value to choose, and for the fields of a row in the trash. */
+function isShown({ engine, nowMs }: Subject, { key, fields }: ParsedPath): boolean {
+  const [name] = fields;
+  if (name === undefined) return true;
+  if (name === MARK || fields.some((field) => field === TO || field === AT || kindOfField(field) !== null))
+    return false;
+  if (key.lastIndexOf('/') <= 0) return true;
+  if (name === ORDER || name === TRASHED) return false;
+  const trashed = typed(keyPrefix(key), 'map') + TRASHED_SUFFIX;
+  for (const [, row] of rowsOrGaps(engine, trashed, `${trashed}\0`))
+    if (row !== null && isTrashMark(registerValue(row.entries, nowMs))) return false;
+  return true;
 }
 
 interface Expiring {

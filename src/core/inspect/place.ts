@@ -19,6 +19,7 @@ import { CREATED_TOKENS, REVOKED } from '../cluster/tokens.ts';
 import { NODES, REMOVALS } from '../cluster/node-record.ts';
 import { APP_REPORTS, USED_INVITATIONS } from '../cluster/web-app.ts';
 import { MARKERS } from '../sync/clocks/clock-bases.ts';
+import { FILE_CONTENTS, FILE_HEADERS } from '../replica/data/expiry.ts';
 import type { RecordPlace } from './reports.ts';
 
 export { nameOfCorrupt, placeOfCorrupt, prefixOf } from './names.ts';
@@ -47,6 +48,8 @@ const ABOUT: readonly (readonly [prefix: Path, what: string])[] = [
   [APP_REPORTS, 'app of node'],
   [USED_INVITATIONS, 'used invitation'],
   [MARKERS, 'clock marker'],
+  [FILE_CONTENTS, 'file contents'],
+  [FILE_HEADERS, 'file contents'],
 ];
 
 function aboutOf(path: Path): string {

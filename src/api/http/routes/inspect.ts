@@ -381,7 +381,7 @@ export const INSPECT_ROUTES: readonly Route[] = [
     method: 'GET',
     path: '/v1/find',
     /**
-     * Each conflict has its `values` and their `dots`, winner first. Each request scans a bounded number of records. A
+     * Each conflict has its `values` and their `dots`, winner first. Equal values count once. Internal fields and rows in the trash are left out. Each request scans a bounded number of records. A
      * page may be empty and still have a `next`.
      */
     summary: 'Find records that have conflicts, are large or expire soon',

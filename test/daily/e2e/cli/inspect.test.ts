@@ -170,7 +170,7 @@ describe('a cluster with one member offline', () => {
     expect((await hearsay(['clock', '--diff', cellar.url])).err).toBe(
       'The clocks are equal: both nodes have seen the same events.\n',
     );
-    expect((await lines('find'))[0]).toMatch(/^colour\tregister\t\d+ B\tred \| blue$/);
+    expect((await lines('find'))[0]).toMatch(/^colour\t\t"red" by kitchen \| "blue" by cellar$/);
     expect((await lines('find', 'expiring', '--within', '2h'))[0]).toMatch(/^code\tregister\t\d+ B\t\d{4}-/);
     expect(await objects('find', 'large', '--bytes', '1', '--prefix', 'user:')).toMatchObject([{ key: 'user:1' }]);
     expect((await hearsay(['find', 'large'])).err).toMatch(/^No matches in \d+ records\.\n$/);

@@ -468,7 +468,9 @@ describe('find', () => {
         for (const each of world.nodes) {
           const told = pages((after) => found(world, each, { what: 'conflicts', after, limit: 1 }));
           const registers = told.filter(({ type }) => type === 'register');
-          const expected = KEYS.map((key) => each.data.register(key).conflicts()).filter(({ length }) => length > 1);
+          const expected = KEYS.map((key) => [...new Set(each.data.register(key).conflicts())]).filter(
+            ({ length }) => length > 1,
+          );
           expect(registers.map(({ values }) => values)).toEqual(expected);
           const toggles = told.filter(({ type }) => type !== 'register');
           expect(toggles.every(({ values }) => values?.length === 2 && values[0] === false)).toBe(true);

@@ -1,0 +1,66 @@
+/** The commands of the manual, on members that a program has opened. */
+import { existsSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import { filesOf } from '../../../../src/app/files/index.ts';
+import { generateKey, type OpenOptions, type Store } from '../../../../src/index.ts';
+import { eventually } from '../../../support/eventually.ts';
+import { run } from '../../../support/processes/cli-process.ts';
+import { afterEachTidy, openStore, temporaryDir } from '../../../support/stores.ts';
+
+afterEachTidy();
+
+const urlOf = (store: Store): string => `http://127.0.0.1:${store.port}`;
+const at = (store: Store): string[] => ['--url', urlOf(store)];
+const member = (name: string, options: OpenOptions = {}): Promise<Store> =>
+  openStore({ name, dir: temporaryDir(), listen: { port: 0 }, ...options });
+
+test('invite prints the key that the program has passed, and only to the owner', async () => {
+  const [key, dir] = [generateKey(), temporaryDir()];
+  const store = await member('ann', { key, dir });
+  expect(JSON.parse((await run(['invite', '--json', ...at(store)])).out)).toMatchObject({ key: key.text() });
+  expect(existsSync(join(dir, 'cluster.key'))).toBe(false);
+
+  const owner = readFileSync(join(dir, 'owner.token'), 'utf8').trim();
+  const reveal = async (token: string, headers = {}): Promise<number> => {
+    const init = { method: 'POST', body: '{}' };
+    const all = { ...headers, authorization: `Bearer ${token}`, 'content-type': 'application/json' };
+    return (await fetch(`${urlOf(store)}/v1/cluster-key/reveal`, { ...init, headers: all })).status;
+  };
+  expect(await reveal(owner)).toBe(200);
+  expect(await reveal(await store.createToken({ name: 'ops', mode: 'admin', prefixes: [''] }))).toBe(403);
+  expect(await reveal(owner, { origin: urlOf(store) })).toBe(403);
+  expect(await reveal(owner, { 'x-forwarded-for': '192.0.2.1' })).toBe(403);
+
+  await store.close();
+  expect((await run(['invite', '--dir', dir])).err).toContain('set HEARSAY_KEY');
+  expect((await run(['invite', '--dir', dir], { env: { HEARSAY_KEY: key.text() } })).out).toContain(key.text());
+});
+
+test('diff and find show what a person must look at', async () => {
+  const [ann, bob] = [await member('ann'), await member('bob')];
+  for (const [store, count] of [
+    [ann, 1],
+    [bob, 2],
+  ] as const) {
+    const fields = { id: 'a', bird: 'wren', count, '~order': count, '~doc:automerge:w.0': count };
+    for (const [name, value] of Object.entries(fields)) await store.map('log/a').set(name, value);
+    for (const name of ['count', '~trashed']) await store.map('log/binned').set(name, count);
+    await filesOf(store).put('photo', new Uint8Array(300_000));
+  }
+  const lines = (await run(['diff', urlOf(ann), urlOf(bob)])).out.split('\n');
+  expect(lines[0]).toMatch(/^log\/a → bird\t/);
+  expect(lines.filter((line) => /^\(file|document/.test(line) || line.includes('\tdocument\t'))).toEqual([
+    'log/a\tdocument\tann\t1 record\t\t',
+    'log/a\tdocument\tbob\t1 record\t\t',
+    expect.stringMatching(/^\(file contents\)\tsystem\tann\t\d+ records/),
+    expect.stringMatching(/^\(file contents\)\tsystem\tbob\t\d+ records/),
+  ]);
+
+  ann.join(urlOf(bob));
+  await eventually(() => expect(ann.register('photo').conflicts()).toHaveLength(2));
+  await eventually(() => expect(ann.status().fingerprint).toBe(bob.status().fingerprint));
+  const { out, err } = await run(['find', 'conflicts', ...at(ann)]);
+  expect(out).toBe('log/a\tcount\t2 by bob | 1 by ann\n');
+  expect(err).toContain('1 conflict in 1 row or key');
+});
