@@ -48,6 +48,7 @@ export interface PlaceOptions extends NodeOptions, AskingOptions {
 /** Pagination options. Without any of them, `get` prints the whole value. */
 interface PageOptions {
   readonly after?: string | undefined;
+  readonly until?: string | undefined;
   readonly limit?: number;
   readonly all?: boolean;
   readonly reverse?: boolean;
@@ -131,7 +132,9 @@ export async function get(key: string, options: GetOptions): Promise<void> {
     if (!answer.value) process.exitCode = EXIT.failed;
     return;
   }
-  if ([options.after, options.limit, options.all, options.reverse].some((option) => option !== undefined)) {
+  if (
+    [options.after, options.until, options.limit, options.all, options.reverse].some((option) => option !== undefined)
+  ) {
     return getPages(key, options);
   }
   const answer = await ask<Thing | { values: readonly Thing[] }>(options, 'GET', key, placeQuery(options)).catch(
@@ -224,8 +227,8 @@ async function getPages(key: string, { after, ...options }: GetOptions): Promise
     }
     case 'set':
     case 'set-remove-wins': {
-      const cursor = after === undefined ? after : JSON.stringify(parseValue(after, options));
-      const range = { ...options, after: cursor };
+      const elementOf = (text?: string) => (text === undefined ? text : JSON.stringify(parseValue(text, options)));
+      const range = { ...options, after: elementOf(after), until: elementOf(options.until) };
       for await (const page of pagesOf<Json>(source, path, placeQuery(options), range, ({ length }) => length)) {
         for (const element of page) await print(options.json ? jsonText(element) : valueCell(element));
       }
@@ -279,7 +282,7 @@ async function* pagesOf<Item>(
   source: Source,
   path: string,
   query: Query,
-  { after, reverse, ...limits }: PageOptions,
+  { after, until, reverse, ...limits }: PageOptions,
   countOf: (items: readonly Item[]) => number,
 ): AsyncGenerator<readonly Item[]> {
   let left = limitOf(limits);
@@ -288,6 +291,7 @@ async function* pagesOf<Item>(
     const { items, next } = await source.ask<{ items: readonly Item[]; next: string | null }>('GET', path, {
       ...query,
       after: cursor,
+      until,
       limit: Math.min(left, PAGE_LIMIT_MAX),
       reverse: reverse ? 'true' : undefined,
     });

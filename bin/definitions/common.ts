@@ -126,6 +126,7 @@ export function withPages(command: Command, what: string): Command {
     )
     .option('--all', `print all ${what}, fetching them page by page`)
     .option('--after <name>', 'start after this entry')
+    .option('--until <name>', 'stop at this entry, and leave it out')
     .option('--reverse', 'list in reverse order');
 }
 

@@ -584,18 +584,18 @@ export class Handles<W, H extends Host<W> = Host<W>> extends HostOwner<H> {
    * Iterates over the data under the keys that start with `prefix`: one item for each key and type. `options.limit`
    * counts keys, not items. It is safe to write while iterating.
    */
-  *scan(prefix = '', { after, limit = Infinity, reverse }: ScanOptions = {}): Generator<ScanItem> {
+  *scan(prefix = '', { after, until, limit = Infinity, reverse }: ScanOptions = {}): Generator<ScanItem> {
     const host = this.spaceHost;
     const thingsOf = (key: string): ScanItem[] => Array.from(this.key(key).things(), (thing) => ({ key, ...thing }));
     // A key's types are listed in ascending order in both directions, so only a forward scan can read them in the same pass as the keys.
-    if (reverse) for (const key of this.keys(prefix, { after, limit, reverse })) yield* thingsOf(key);
+    if (reverse) for (const key of this.keys(prefix, { after, until, limit, reverse })) yield* thingsOf(key);
     if (reverse || !(limit > 0)) return;
     let last: string | undefined;
     for (const [path, entries] of groupsIn(
       host,
       keysPrefix(prefix),
       (each) => endOfName(each, 0) + 1,
-      { after },
+      { after, until },
       keyPrefix,
     )) {
       const key = nameIn(path, '');

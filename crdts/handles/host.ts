@@ -101,6 +101,8 @@ export type BiasOption = {
 export interface ScanOptions<T = string> {
   /** Start after this one (before it, with `reverse`). It need not exist. */
   readonly after?: T | undefined;
+  /** Stop at this one, and leave it out: the upper bound, or the lower one with `reverse`. It need not exist. */
+  readonly until?: T | undefined;
   /** Return at most this many. By default there is no limit. */
   readonly limit?: number | undefined;
   /** Iterate in descending order. */
@@ -135,23 +137,23 @@ const PASSED_MAX = 7;
 
 /**
  * Yields the prefix of each group of paths that holds data, with the dots of its first record. `endOf` returns the length of a path's group prefix, and
- * `pathOf` converts `after` to a prefix. Small groups are read in one scan. Only a few records of a large group are
+ * `pathOf` converts `after` and `until` to prefixes. Small groups are read in one scan. Only a few records of a large group are
  * read.
  */
 export function* groupsIn<T>(
   host: Pick<Host<unknown>, 'scan' | 'nowMs'>,
   prefix: Path,
   endOf: (path: Path) => number,
-  { after, limit = Infinity, reverse }: ScanOptions<T> = {},
+  { after, until, limit = Infinity, reverse }: ScanOptions<T> = {},
   pathOf?: (after: T) => Path,
 ): Generator<readonly [Path, readonly Entry[]]> {
-  const last = endOfPrefix(prefix);
+  const [first, last] = rangeUntil(prefix, until === undefined ? undefined : pathOf!(until), reverse);
   // Without `after`, start before all paths, or after them in reverse.
   let group = after === undefined ? (reverse ? '\xff' : '\0') : pathOf!(after);
   for (let passed = PASSED_MAX; limit > 0 && passed === PASSED_MAX; ) {
     passed = 0;
     const records = host.scan(
-      reverse || group < prefix ? prefix : endOfPrefix(group),
+      reverse || group < first ? first : endOfPrefix(group),
       reverse && group < last ? group : last,
       reverse,
     );
@@ -165,6 +167,13 @@ export function* groupsIn<T>(
       }
     }
   }
+}
+
+/** Returns the part of the range of `prefix` that a scan passes before it reaches the group `until`. It may end before it starts. */
+export function rangeUntil(prefix: Path, until: Path | undefined, reverse = false): [start: Path, end: Path] {
+  const end = endOfPrefix(prefix);
+  if (until === undefined) return [prefix, end];
+  return reverse ? [until < prefix ? prefix : endOfPrefix(until), end] : [prefix, until < end ? until : end];
 }
 
 /** Whether a removal of `prefix` removes this record under it. Expired ones count, or a later extension would revive their dots. */

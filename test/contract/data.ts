@@ -110,6 +110,9 @@ export const DATA: readonly Feature[] = [
       await (remote ? remote.key(`${p}b`).delete() : here.delete(`${p}b`));
       expect(await keysOf(scene)).toEqual([`${p}a`, `${p}c`]);
       expect(await keysOf(scene, { reverse: true, limit: 1 })).toEqual([`${p}c`]);
+      expect(await keysOf(scene, { until: `${p}c` })).toEqual([`${p}a`]);
+      expect(await keysOf(scene, { until: `${p}a`, reverse: true })).toEqual([`${p}c`]);
+      expect(await keysOf(scene, { after: `${p}c`, until: `${p}a` })).toEqual([]);
       const values = remote
         ? (await all(remote.keys(p, { hasValues: true }))).map(({ value }) => value)
         : Array.from(here.scan(p), ({ value }) => value());

@@ -112,7 +112,7 @@ export class RemoteFiles extends Opaque {
   /** Lists the files whose keys begin with `prefix`, in key order. Makes one request per page. */
   list(
     prefix = '',
-    { after, limit, signal }: Omit<PageOptions, 'reverse'> & CallOptions = {},
+    { after, limit, signal }: Omit<PageOptions, 'reverse' | 'until'> & CallOptions = {},
   ): AsyncGenerator<RemoteFile, void> {
     return itemsOf<RemoteFile>(
       async (page) => {

@@ -302,10 +302,13 @@ export class RemoteSet<T extends Storable<T> = Value> extends Handle {
 
   /** Yields the elements. Makes one request per page. */
   async *values(options: ReadOptions & PageOptions<T> = {}): AsyncGenerator<T, void> {
-    const { after, limit, reverse, r, timeoutMs, signal } = options;
-    const cursor = after === undefined ? undefined : JSON.stringify(toJson(after));
+    const { limit, reverse, r, timeoutMs, signal } = options;
+    const [after, until] = [options.after, options.until].map((each) =>
+      each === undefined ? undefined : JSON.stringify(toJson(each)),
+    );
     const pages = itemsOf<Json>((query) => this.page({ r, timeoutMs, signal }, query), {
-      after: cursor,
+      after,
+      until,
       limit,
       reverse,
     });

@@ -13,6 +13,8 @@ export interface CallOptions {
 export interface PageOptions<T = string> {
   /** Start after this item. It need not exist. */
   readonly after?: T | undefined;
+  /** Stop at this item, and leave it out: the upper bound, or the lower one with `reverse`. It need not exist. */
+  readonly until?: T | undefined;
   /** The maximum number of items. Default: all. */
   readonly limit?: number | undefined;
   readonly reverse?: boolean | undefined;
@@ -124,12 +126,12 @@ const PAGE_LIMIT_MAX = 1_000;
 /** Yields the pages of a listing from `after` to the end, each with its cursor. */
 export async function* pagesOf<Item>(
   ask: (query: Query) => Promise<Page<Item>>,
-  { after, limit = Number.POSITIVE_INFINITY, reverse }: PageOptions,
+  { after, until, limit = Number.POSITIVE_INFINITY, reverse }: PageOptions,
   countOf: (items: readonly Item[]) => number,
 ): AsyncGenerator<Page<Item>, void> {
   let cursor = after;
   for (let left = limit; left > 0; ) {
-    const page = await ask({ after: cursor, limit: Math.min(left, PAGE_LIMIT_MAX), reverse });
+    const page = await ask({ after: cursor, until, limit: Math.min(left, PAGE_LIMIT_MAX), reverse });
     yield page;
     if (page.next === null) return;
     left -= countOf(page.items);

@@ -9,6 +9,7 @@
  *
  * Each yield is a *turn*, in which other work can run. A *thing* is the value of one type at a key or a field.
  */
+import { rangeUntil } from '../../../crdts/handles/host.ts';
 import { decodeMark } from '../../../crdts/deletes/mark.ts';
 import { isMarkPath } from '../../../crdts/deletes/mark-path.ts';
 import type { Engine } from '../../../crdts/engine/engine.ts';
@@ -240,12 +241,11 @@ function* mapAt(cursor: Cursor, map: Path, nowMs: number, room: Room): Turns<Val
   return fields.size === 0 ? amount : valueOfFields(fields.set(STOCK, amount));
 }
 
-/** Returns the part of the range of `prefix` that follows `after`, or precedes it in reverse. */
-function rangeOf(prefix: Path, after: Path | undefined, reverse: boolean): [start: Path, end: Path] {
-  const end = endOfPrefix(prefix);
-  if (after === undefined) return [prefix, end];
-  if (reverse) return [prefix, after < end ? after : end];
-  return [after < prefix ? prefix : endOfPrefix(after), end];
+/** Returns the part of the range of `prefix` between `after` and `until`, in the direction of the listing. */
+function rangeOf(prefix: Path, reverse: boolean, after?: Path, until?: Path): [start: Path, end: Path] {
+  const [start, end] = rangeUntil(prefix, until, reverse);
+  const [from, to] = rangeUntil(prefix, after, !reverse);
+  return reverse ? [start, to] : [from, end];
 }
 
 /** Returns the path prefix of a map's fields, or '' to list keys. */
@@ -258,17 +258,15 @@ const levelOf = ({ key, fields = [] }: ListOptions): Path =>
  */
 export function* listThings(subject: Subject, options: ListOptions): Turns<ThingPage> {
   const { engine, nowMs } = subject;
-  const { prefix = '', after, limit = LIMIT_DEFAULT, reverse = false, hasValues = false, hasSizes = false } = options;
+  const { prefix = '', limit = LIMIT_DEFAULT, reverse = false, hasValues = false, hasSizes = false } = options;
   const level = levelOf(options);
   const whole = level === '' ? keysPrefix(prefix) : level;
+  const [after, until] = [options.after, options.until].map((name) =>
+    name === undefined ? name : fieldPrefix(level, name),
+  );
   const corrupt = new Set<Path>();
   const onCorrupt = (path: Path): void => void corrupt.add(path.slice(0, endOfName(path, level.length) + 1));
-  const cursor = new Cursor(
-    subject,
-    ...rangeOf(whole, after === undefined ? after : fieldPrefix(level, after), reverse),
-    reverse,
-    onCorrupt,
-  );
+  const cursor = new Cursor(subject, ...rangeOf(whole, reverse, after, until), reverse, onCorrupt);
   const items: ListedThing[] = [];
   let last: string | null = null;
   let count = 0;
@@ -339,10 +337,14 @@ const sizeOf = (engine: Engine, thing: Path, corrupt: (path: Path) => void): Ret
 export function* listElements(
   subject: Subject,
   key: string,
-  { fields = [], type, after, limit = LIMIT_DEFAULT, reverse = false }: ElementOptions,
+  { fields = [], type, after, until, limit = LIMIT_DEFAULT, reverse = false }: ElementOptions,
 ): Turns<ElementPage> {
   const set = typed(prefixOf(key, fields), type);
-  const range = rangeOf(set, after === undefined ? after : elementPath(set, after), reverse);
+  const range = rangeOf(
+    set,
+    reverse,
+    ...[after, until].map((each) => (each === undefined ? each : elementPath(set, each))),
+  );
   const cursor = new Cursor(subject, ...range, reverse);
   const items: Value[] = [];
   let bytes = 0;

@@ -313,8 +313,8 @@ export type Findable = 'conflicts' | 'large' | 'expiring';
 export interface FindOptions extends PageOptions {
   /**
    * What to search for.
-   * - `conflicts`: registers with several concurrent values, and disable-wins flags and remove-wins set elements that
-   *   were concurrently turned on and off.
+   * - `conflicts`: registers with concurrent values that differ, and disable-wins flags and remove-wins set elements that
+   *   were concurrently turned on and off. Internal fields and rows in the trash are left out.
    * - `large`: records of at least `bytes`.
    * - `expiring`: records that expire within `withinMs`.
    */
@@ -332,7 +332,7 @@ export interface FoundRecord extends RecordPlace {
   readonly bytes: number;
   /** For `conflicts`: the concurrent values, winner first, as many as fit in the response. */
   readonly values?: readonly Value[];
-  /** For `conflicts`: the total number of concurrent values. */
+  /** For `conflicts`: the total number of different concurrent values. */
   readonly versions?: number;
   /** For `conflicts`: the dots of the first 1,000 concurrent values, in the order of `values`. */
   readonly dots?: readonly (NamedDot & { readonly expiresMs?: number })[];
@@ -355,6 +355,8 @@ export interface ListOptions {
   readonly prefix?: string | undefined;
   /** Starts after this name, or before it with `reverse`. The name need not exist. */
   readonly after?: string | undefined;
+  /** Stops at this name, and leaves it out. The name need not exist. */
+  readonly until?: string | undefined;
   /** The maximum number of names. Default: 100. */
   readonly limit?: number | undefined;
   readonly reverse?: boolean | undefined;
@@ -386,6 +388,7 @@ export interface WholeOptions {
 
 export interface ElementOptions extends WholeOptions {
   readonly after?: Value | undefined;
+  readonly until?: Value | undefined;
   /** The maximum number of elements. Default: 100. */
   readonly limit?: number | undefined;
   readonly reverse?: boolean | undefined;

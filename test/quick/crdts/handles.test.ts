@@ -61,6 +61,21 @@ describe('keys and scan', () => {
     expect([...replica.keys('nothing')]).toEqual([]);
   });
 
+  test('[keys] a listing and a scan stop at `until`, in either direction', () => {
+    const keys = ['b', 'ba', 'bb', 'bc'];
+    for (const key of ['a', ...keys, 'c']) replica.flag(key).enable();
+    const bounds = [undefined, '', 'a', 'b', 'b9', 'bb', 'bc', 'c'];
+    for (const reverse of [false, true])
+      for (const after of bounds)
+        for (const until of bounds) {
+          const [low, high] = reverse ? [until, after] : [after, until];
+          const between = keys.filter((key) => (low === undefined || key > low) && (high === undefined || key < high));
+          const expected = reverse ? between.toReversed() : between;
+          expect([...replica.keys('b', { after, until, reverse })]).toEqual(expected);
+          expect(Array.from(replica.scan('b', { after, until, reverse }), ({ key }) => key)).toEqual(expected);
+        }
+  });
+
   test('[keys] matches a sorted list of arbitrary strings', () => {
     const texts = fc.array(valuesByType.texts, { maxLength: 8 });
     const byCodePoint = (a: string, b: string): number => Buffer.compare(Buffer.from(a), Buffer.from(b));

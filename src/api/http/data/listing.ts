@@ -30,6 +30,11 @@ export const PAGE_PARAMETERS = {
 /** Parameters of value listings. Any of them requests a page of a container instead of its whole value. */
 export const CONTENT_PARAMETERS = {
   ...PAGE_PARAMETERS,
+  until: {
+    schema: TEXT,
+    description:
+      'Stop at this key, field or element (as JSON), and leave it out. With `reverse`, it is the lower bound.',
+  },
   reverse: { schema: BOOLEAN, description: 'List in reverse order.' },
   values: { schema: BOOLEAN, description: 'Include values, unless they are too large.' },
 } satisfies Parameters;
@@ -63,6 +68,7 @@ async function readableKeys({ store, caller, query, signal }: Asking & Pick<Call
   const options = {
     reverse,
     after: query.text('after'),
+    until: query.text('until'),
     signal: signal(),
     hasValues: query.flag('values'),
     hasSizes: query.flag('sizes'),
@@ -89,7 +95,7 @@ export async function listContents(asking: Asking, address: Address, type: Asked
 }
 
 async function listFields({ store, query, signal }: Asking, address: Address): Promise<Page> {
-  const range = { ...rangeOf(query), after: query.text('after'), signal: signal() };
+  const range = { ...rangeOf(query), after: query.text('after'), until: query.text('until'), signal: signal() };
   const { items, next } = await store.inspect().list({ ...address, ...range, hasValues: query.flag('values') });
   const shown = items.filter(({ name, type }) => type !== 'flag' || !isStockField(name));
   const listed = shown.map(({ name, ...thing }) => ({
@@ -105,6 +111,7 @@ const PAGE_CHARS = 2 ** 20;
 
 /** Items are `{ id, value? }`, in the order of the list. The cursor is an item's id. */
 async function listItems({ store, query }: Asking, { key, fields }: Address): Promise<Page> {
+  if (query.has('until')) throw invalidRequest("'until' does not apply to lists. Use 'limit'.");
   const { limit, reverse } = rangeOf(query);
   const list = placeAt(store, { key, fields }).list();
   const ids = Array.from(list.items({ after: query.text('after'), limit: limit + 1, reverse }), ({ id }) => id);
@@ -125,9 +132,11 @@ async function listItems({ store, query }: Asking, { key, fields }: Address): Pr
 async function listElements({ store, query, signal }: Asking, { key, fields }: Address, type: SetType): Promise<Page> {
   if (query.flag('values'))
     throw invalidRequest("'values' does not apply to sets. Their elements are always included.");
-  const text = query.text('after');
-  const after = text === undefined ? undefined : elementOf('after', text);
-  const range = { ...rangeOf(query), after, signal: signal() };
+  const [after, until] = ['after', 'until'].map((name) => {
+    const text = query.text(name);
+    return text === undefined ? undefined : elementOf(name, text);
+  });
+  const range = { ...rangeOf(query), after, until, signal: signal() };
   const page = await store.inspect().elements(key, { fields, type, ...range });
   const items = page.items.map(toJson);
   return { items, next: page.isMore ? JSON.stringify(items.at(-1)) : null };
