@@ -128,7 +128,13 @@ describe('the package', () => {
       (path) => /^examples\/(?:frameworks\/)?\w+\/((?:src|test)\/.*)/.exec(path)?.[1] ?? [],
     );
     // The recipes for SvelteKit name the files of the reader's app.
-    const inSvelteKit = ['src/lib', 'src/routes', 'src/routes/Add.svelte', 'src/service-worker.js'];
+    const inSvelteKit = [
+      'src/lib',
+      'src/routes',
+      'src/routes/Add.svelte',
+      'src/routes/Store.svelte',
+      'src/service-worker.js',
+    ];
     const known = [...packed.paths, ...sources, ...inRepository, ...inApps, ...inSvelteKit];
     const lost = names.filter(({ name }) => !isNameIn(known, name));
     expect(lost.map(({ path, name }) => `${path}: ${name}`)).toEqual([]);
