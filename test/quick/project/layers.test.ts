@@ -109,6 +109,8 @@ const TEXT = 'src/api/text/';
 const DISK_SPACE = 'src/platform/storage/disk-space.ts';
 /** And this one, so that `start` prints the addresses that the node advertises. */
 const ADDRESSES = 'src/platform/discovery/addresses.ts';
+/** And this one, so that `doctor` and a node refuse the same installations of hyperswarm. */
+const HYPERSWARM_PACKAGE = 'src/platform/transport/hyperswarm-package.ts';
 /** And this folder, so that commands encrypt their requests as the client does. */
 const SEALED_HTTP = 'src/platform/transport/sealed-http/';
 /** And these, so that a command reads a schema and a backup file as a node does, before it writes or replaces data. */
@@ -290,9 +292,18 @@ function mayReach(path: string, layer: number, imported: string): boolean {
   const target = posix.join(posix.dirname(path), imported);
   if (
     path.startsWith('bin/') &&
-    [DIAGNOSIS, TEXT, DISK_SPACE, ADDRESSES, SEALED_HTTP, URLS, SIMULATORS, ...OWNER, ...READERS].some((folder) =>
-      target.startsWith(folder),
-    )
+    [
+      DIAGNOSIS,
+      TEXT,
+      DISK_SPACE,
+      ADDRESSES,
+      HYPERSWARM_PACKAGE,
+      SEALED_HTTP,
+      URLS,
+      SIMULATORS,
+      ...OWNER,
+      ...READERS,
+    ].some((folder) => target.startsWith(folder))
   )
     return true;
   if (OUTSIDE.test(path)) return publicEntries.includes(target) || topFolder(target) === topFolder(path);
