@@ -6,6 +6,7 @@ import type { Peers } from '../../runtime/mesh/peers.ts';
 import { type LeafSpaces, leafSpaces, type SpaceStorages } from './device/leaf-spaces.ts';
 import { memorySpaces } from './device/memory-spaces.ts';
 import { shareDial } from './device/shared-dial.ts';
+import { lastWrites } from './features/last-writes.ts';
 import { leafAgreement } from './features/leaf-agreement.ts';
 import { leafFiles } from './features/leaf-files.ts';
 import { NATIVE_HASH } from '../../runtime/files/records.ts';
@@ -52,6 +53,8 @@ export function equipLeaf(
 type SpaceFeatures = Omit<StoreFeatures, 'spaces'>;
 
 function featuresOf(space: LocalSpace, dial: LeafDial): SpaceFeatures {
+  // A leaf in memory waits longer, and reports what is left (last-upload.ts).
+  if (space.config.storage !== 'memory') space.attach(lastWrites(space));
   return {
     files: { ...leafFiles(space, dial), ...NATIVE_HASH },
     agreement: leafAgreement(space, dial),

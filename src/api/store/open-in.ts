@@ -47,6 +47,7 @@ import { memberFiles } from './features/files.ts';
 import { handOverShares } from './features/hand-over.ts';
 import { memberRecovery } from './features/recovery.ts';
 import { lastHolderGuard } from './features/last-holder.ts';
+import { lastWrites } from './features/last-writes.ts';
 import { lastSync } from './features/last-sync.ts';
 import { splitOidc, startExchange } from './features/oidc.ts';
 import type { runAgreement } from './features/running-agreement.ts';
@@ -229,6 +230,7 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
     if (leafCode === undefined) {
       space.attach({ returnShares: () => handOverShares(space) });
       space.attach(lastSync(space));
+      space.attach(lastWrites(space));
       memberRules.attachTo(space);
       attachTrash(space, trash);
       const files = memberFiles(space);

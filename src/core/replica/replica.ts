@@ -350,6 +350,11 @@ export class Replica implements ReplicaCore {
     );
   }
 
+  /** See `ReplicationBacklog.markLastWrites`. */
+  markLastWrites(): () => number {
+    return this.#parts.replicationBacklog.markLastWrites();
+  }
+
   poll(about: 'clocks' | 'suspects'): () => boolean {
     return this.#parts.roleHooks.quietLinks?.poll(about) ?? (() => true);
   }

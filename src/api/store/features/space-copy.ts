@@ -34,6 +34,7 @@ import { Inspector } from '../space/inspector.ts';
 import type { AgreementCalls } from './feature.ts';
 import { KeptWriterIds } from './kept-writer-ids.ts';
 import { lastSync } from './last-sync.ts';
+import { lastWrites } from './last-writes.ts';
 import { LocalSpace } from '../space/local-space.ts';
 import { SpaceApi } from '../space/space-api.ts';
 import type { Platform } from '../platform.ts';
@@ -126,6 +127,7 @@ export class SpaceCopy implements NodeCopy, SharedCopy {
       const files = setting.files({ name, node, storage, work: this.#replica.fileWork, demand });
       this.space.attach(files);
       this.space.attach(lastSync(this.space));
+      this.space.attach(lastWrites(this.space));
       this.space.attach({
         moved: () => {
           setting.moved(this);

@@ -372,6 +372,8 @@ export class SpaceApi extends Handles<Write, WritingHost> {
    * Closes the store: commits pending writes, says goodbye to peers and releases the storage. New writes throw
    * `StorageClosed`. Rejects if the last commit fails, but still releases everything. Idempotent.
    *
+   * On Node, it waits up to 3 s for connected peers to get the last writes, or 1 s if they do not answer.
+   *
    * A leaf in memory first uploads its writes, and takes new ones until then. It rejects with `WritesUnsent` if no member
    * gets them.
    */

@@ -71,6 +71,31 @@ export class ReplicationBacklog {
     return dotCountOf(backlog);
   }
 
+  /**
+   * For a replica that closes. Returns a function that counts the events that its peers still lack and can get only from here:
+   * its own, and those of its leaves. A member waits for its neighbours, or for its leaves if no member is connected. For a leaf,
+   * one member is enough.
+   */
+  markLastWrites(): () => number {
+    const core = this.#core;
+    const last = new Clock();
+    core.engine.clock.forEach((actor, from, to) => {
+      if (core.identity.isOwn(actor) || core.isOfLinkedLeaf(actor)) last.add(actor, from, to);
+    });
+    const links = [...(core.memberLinks.size > 0 ? core.memberLinks : core.links.values())];
+    let waiting = links.filter(({ info, isQuiet, isMuted }) => info !== null && !isQuiet && !isMuted);
+    return () => {
+      const open = waiting.filter(({ state }) => state !== 'closed');
+      waiting = open.filter((link) => !link.isReady || !this.isDelivered(link, last));
+      if (core.role === 'leaf' && waiting.length < open.length) waiting = [];
+      // A link that is not ready, or is parked, may not know yet what its peer lacks.
+      return waiting.reduce(
+        (sum, link) => sum + 1 + dotCountOf(link.isReady ? link.peer.behind.intersect(last) : last),
+        0,
+      );
+    };
+  }
+
   /** On a leaf: whether none of the events in `lacking` must be sent. Adds those that it cannot send to `#notOurs`. */
   #areNoneOurs(link: Link, lacking: Clock): boolean {
     const { engine, identity } = this.#core;
