@@ -200,6 +200,7 @@ export type { ContentsOptions, Inspector } from './api/store/space/inspector.ts'
 export type { Log, Logger } from './runtime/node/logger.ts';
 export type { MeshStatus } from './runtime/mesh/mesh.ts';
 export type { TargetStatus } from './runtime/mesh/target.ts';
+export type { SwarmStatus } from './platform/transport/contract.ts';
 export type { PeersStatus } from './runtime/mesh/network.ts';
 export type { Level } from './core/quorum/levels.ts';
 export type { OpenReadOnlyOptions, ReadOnlyStore } from './api/store/read-only.ts';

@@ -24,6 +24,7 @@ import { isCutOff } from '../../src/api/diagnosis/network.ts';
 import { shownStatus } from '../../src/api/diagnosis/shown-status.ts';
 import { networkAddressesOf } from '../../src/platform/discovery/addresses.ts';
 import { diskSpaceIn, isFull, shortageAt } from '../../src/platform/storage/disk-space.ts';
+import { incompatibilityOf } from '../../src/platform/transport/hyperswarm-package.ts';
 import { HearsayError, loadKey, nearby } from '../../src/index.ts';
 import { connect } from '../access/client.ts';
 import { keyFileOf } from '../access/credentials.ts';
@@ -68,6 +69,7 @@ export async function doctor({ json, dir, lan, verbose, ...options }: DoctorOpti
     ],
     ['TLS', () => diagnosed('TLS')],
     ['tokens', () => diagnosed('tokens')],
+    ['swarm', () => diagnosed('swarm')],
     ['node', async () => (status === null ? [await checkAbsence(refusal, options.url)] : diagnosed('node'))],
     ['clocks', () => diagnosed('clocks')],
     ['members', () => diagnosed('members')],
@@ -88,8 +90,9 @@ export async function doctor({ json, dir, lan, verbose, ...options }: DoctorOpti
   else for (const line of reportOf(findings, calmText(status, oneLine), options, verbose === true)) await print(line);
 }
 
-/** The node's own problems come first, because they explain those of agreement, spaces and the app. */
-const rankOf = ({ check, state }: Finding): number => (state === 'bad' ? 0 : 2) + (check === 'node' ? 0 : 1);
+/** The problems of the swarm and the node come first, because they explain those of agreement, spaces and the app. */
+const rankOf = ({ check, state }: Finding): number =>
+  (state === 'bad' ? 0 : 2) + (check === 'swarm' || check === 'node' ? 0 : 1);
 
 /** Lists the problems, or begins with `calm` if there are none. Checks that pass would only distract from one that fails. */
 function reportOf(findings: readonly Finding[], calm: string, node: NodeOptions, isVerbose: boolean): string[] {
@@ -160,12 +163,10 @@ async function checkPackages(): Promise<Found[]> {
     found.push(bad(`lmdb cannot be loaded: ${why}`, 'Rebuild it on this machine: npm rebuild lmdb'));
   }
   for (const [name, purpose] of OPTIONAL) {
-    const isThere = isInstalled(name);
-    found.push(
-      isThere
-        ? good(`${name} is installed (needed for ${purpose}).`)
-        : skipped(`${name} is not installed (needed for ${purpose}).`),
-    );
+    const problem = name === 'hyperswarm' ? incompatibilityOf() : undefined;
+    if (problem !== undefined) found.push(bad(problem.text, problem.todo));
+    else if (isInstalled(name)) found.push(good(`${name} is installed (needed for ${purpose}).`));
+    else found.push(skipped(`${name} is not installed (needed for ${purpose}).`));
   }
   return found;
 }

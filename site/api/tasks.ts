@@ -80,7 +80,7 @@ export const EXPORTS: Groups = {
     ClusterRestoreOptions ClusterRestoreProgress RestoredCluster ClusterRestorePlan PlannedChain PlannedSpaces
     DamagedBackup RecoveryOperator RecoveryOptions RecoveryStatus RecoveryDevice TurnedAway SuspendedRight CompactOptions
     Compacted Lost`,
-  'Find and tune peers': 'nearby NearbyOptions Nearby Sighting SwarmOptions Pace DetectorOptions',
+  'Find and tune peers': 'nearby NearbyOptions Nearby Sighting SwarmOptions SwarmStatus Pace DetectorOptions',
   'Read the status': `
     StoreStatus StoreFailure ReplicaStatus SyncProgress Freshness UnheardMember ClockTrouble StockStatus MemberReport
     MemberEntry MemberStatus PeersStatus PeerReport PeerState SeenAs LinkStatus MeshStatus TargetStatus DiscoveryStatus

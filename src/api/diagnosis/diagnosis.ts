@@ -27,6 +27,7 @@ import {
 import { counted, isLoopback, listText, sentence } from './text.ts';
 import { spacesProblemsOf } from './spaces.ts';
 import { stockProblemsOf } from './stock.ts';
+import { checkSwarm } from './swarm.ts';
 import { type Disk, diskText, providersOf, WARNING_CHECKS, type WarningKind, warningsOf } from './warnings.ts';
 import { shownName } from './shown-name.ts';
 import { shownStatus } from './shown-status.ts';
@@ -65,6 +66,7 @@ export function diagnose(facts: NodeFacts, quote: Quote = asIs): Finding[] {
     keys: status?.keyRotation === undefined ? [] : [ROTATION[status.keyRotation]],
     TLS: [],
     tokens: [],
+    swarm: status === null ? [] : checkSwarm(status),
     node: status === null ? [] : checkNode(status, quote),
     clocks: checkClocks(status, quote),
     members:

@@ -162,7 +162,10 @@ class LocalStore implements StoreBackend {
           if (releasing) await releasing;
           await this.served?.close();
         } finally {
-          await closeSpace().finally(() => this.served?.sync.close());
+          await closeSpace().finally(() => {
+            this.served?.sync.close();
+            this.#network.close?.();
+          });
         }
       },
     };

@@ -79,6 +79,14 @@ export interface Connection {
   checkVersion?: (sealed: Connection, isOutdated: boolean) => boolean;
 }
 
+/** What decides whether peers can meet through hyperswarm. */
+export interface SwarmStatus {
+  /** Whether nodes of the distributed hash table answer. Without them, no new connection opens. */
+  readonly dht: 'connecting' | 'reachable' | 'unreachable';
+  /** This machine's NAT picks another port for each destination. Two such machines cannot connect to each other. */
+  readonly hasRandomNat: boolean;
+}
+
 /** A connection attempt. */
 export interface Dial {
   /** Cancels the attempt, after which neither callback runs. An established connection stays open. Idempotent. */

@@ -1,7 +1,7 @@
 /**
  * Connects peers behind NATs through `hyperswarm`. Nodes announce themselves under a shared *topic* in a distributed
  * hash table (DHT), and connect by NAT hole punching. The package is an optional peer dependency and is loaded on
- * demand. stream.ts turns its streams into connections.
+ * demand (hyperswarm-package.ts). stream.ts turns its streams into connections.
  *
  * The topic is derived from a secret shared by the cluster, so outsiders cannot guess it. However, the DHT nodes that
  * store the topic learn it and can connect, and hyperswarm's encryption does not prove membership. Every peer must
@@ -15,10 +15,10 @@
  * connected in 30 ms with four bootstrap nodes, and not within 8 s with one. An outsider could exhaust hyperswarm's own
  * peer limit, so connections beyond `connectionsMax` are closed here.
  */
-import { HearsayError } from '../../../crdts/errors/error.ts';
-import { importUnbundled } from '../system/modules.ts';
+import { MEMBERS_MAX } from '../../core/cluster/membership.ts';
 import { derive } from '../auth/key.ts';
-import type { Connection } from './contract.ts';
+import type { Connection, SwarmStatus } from './contract.ts';
+import { loadHyperswarm } from './hyperswarm-package.ts';
 import { type ByteStream, streamConnection } from './stream.ts';
 
 /** The part of the package that is used here. */
@@ -30,6 +30,11 @@ export interface HyperswarmModule {
 }
 
 export interface Hyperswarm {
+  readonly dht: { readonly online: boolean; readonly randomized: boolean };
+  /** Announces this node's public key. Peers reach it through the DHT nodes in `relayAddresses`. */
+  readonly server: { readonly relayAddresses: readonly unknown[]; refresh(): void };
+  /** Resolves after the server's first announcement, even if no DHT node has answered. */
+  listen(): Promise<unknown>;
   on(name: 'connection', listener: (stream: NoiseStream, peer: { readonly client: boolean }) => void): unknown;
   join(topic: Uint8Array, role: SwarmRole): { refresh(role: SwarmRole): Promise<unknown> };
   leave(topic: Uint8Array): Promise<unknown>;
@@ -52,7 +57,7 @@ export interface SwarmOptions {
   readonly bootstrap?: readonly { readonly host: string; readonly port: number }[] | undefined;
   /** Receives a new connection and must set its callbacks immediately. `isDialer` is true if this node dialled. */
   readonly accept: (connection: Connection, isDialer: boolean) => void;
-  /** The most concurrent connections. Further ones are closed. Default: 64. */
+  /** The most concurrent connections. Further ones are closed. Default `CONNECTIONS_MAX`. */
   readonly connectionsMax?: number | undefined;
   /** Default `BUFFER_BYTES_MAX`. */
   readonly bufferBytesMax?: number | undefined;
@@ -62,26 +67,34 @@ export interface SwarmOptions {
 
 export interface Swarm {
   readonly connectionCount: number;
+  readonly status: SwarmStatus;
   /** Repeats the announcement and lookup now, after a sleep or an address change. Errors are ignored. */
   refresh(): void;
   /** Uses the topics of these secrets from now on. Open connections stay. */
   setSecrets(secrets: readonly Uint8Array[]): void;
-  /** Stops accepting connections, drops the open ones and withdraws the announcement. Never rejects. Idempotent. */
+  /** Stops accepting connections, drops the open ones with their unsent data, and withdraws the announcement. Never rejects. Idempotent. */
   close(): Promise<void>;
 }
 
 /** The timeout for withdrawing the announcement, which expires by itself anyway. */
 const WITHDRAW_MS = 2_000;
 
+/** Room for all members, and as many leaves with the key and dials in progress, which hyperswarm counts too. */
+const CONNECTIONS_MAX = 2 * MEMBERS_MAX;
+
+/** The interval between searches while no DHT node answers. Each sends only a few packets to the bootstrap nodes. */
+const RETRY_MS = 3_000;
+
+/** Searches after the DHT is back. Nodes that waited for it search at the same time, so the first one may find nobody. */
+const SEARCHES_AFTER_OUTAGE = 3;
+
 /** Derives the 32-byte topic from the secret. Nodes of different releases meet only if this does not change. */
 export const topicOf = (secret: Uint8Array): Uint8Array => derive(secret, 'hearsay hyperswarm 1', 32);
 
 /** Joins the topic and announces this node. Throws `DependencyMissing` if the package cannot be loaded. */
 export async function joinSwarm(options: SwarmOptions): Promise<Swarm> {
-  const { secret, bootstrap, accept, connectionsMax = 64, bufferBytesMax, load = loadPackage } = options;
-  const { default: Hyperswarm } = await load().catch((cause: unknown) => {
-    throw missing(cause);
-  });
+  const { secret, bootstrap, accept, connectionsMax = CONNECTIONS_MAX, bufferBytesMax, load } = options;
+  const { default: Hyperswarm } = await loadHyperswarm<HyperswarmModule>(load);
   const hyperswarm = new Hyperswarm({ ...(bootstrap !== undefined && { bootstrap }), maxPeers: connectionsMax });
   const open = new Set<Connection>();
   let closing: Promise<void> | undefined;
@@ -110,7 +123,28 @@ export async function joinSwarm(options: SwarmOptions): Promise<Swarm> {
     for (const [name, topic] of wanted) if (!topics.has(name)) topics.set(name, hyperswarm.join(topic, role));
   };
   setSecrets([secret]);
+  const refresh = (): void => {
+    if (closing !== undefined || topics.size === 0) return;
+    // A peer that finds the topic cannot connect without the server's announcement, which hyperswarm repeats only every five minutes.
+    hyperswarm.server.refresh();
+    for (const topic of topics.values()) topic.refresh(role).catch(() => {});
+  };
+  let hasTried = false;
+  const tried = (): void => void (hasTried = true);
+  hyperswarm.listen().then(tried, tried);
+  const dhtState = (): SwarmStatus['dht'] => {
+    if (!hasTried) return 'connecting';
+    return hyperswarm.dht.online && hyperswarm.server.relayAddresses.length > 0 ? 'reachable' : 'unreachable';
+  };
+  let searchesLeft = 0;
+  const retries = setInterval(() => {
+    if (dhtState() === 'unreachable') searchesLeft = SEARCHES_AFTER_OUTAGE;
+    else if (searchesLeft > 0) searchesLeft--;
+    else return;
+    refresh();
+  }, RETRY_MS).unref();
   const close = async (): Promise<void> => {
+    clearInterval(retries);
     let timer: NodeJS.Timeout | undefined;
     const late = new Promise<'late'>((resolve) => (timer = setTimeout(resolve, WITHDRAW_MS, 'late')));
     const withdrawn = hyperswarm.destroy().catch(() => 'late' as const);
@@ -121,19 +155,11 @@ export async function joinSwarm(options: SwarmOptions): Promise<Swarm> {
     get connectionCount() {
       return open.size;
     },
-    refresh() {
-      if (closing === undefined) for (const topic of topics.values()) topic.refresh(role).catch(() => {});
+    get status() {
+      return { dht: dhtState(), hasRandomNat: hyperswarm.dht.randomized };
     },
+    refresh,
     setSecrets,
     close: () => (closing ??= close()),
   };
-}
-
-const loadPackage = (): Promise<HyperswarmModule> => importUnbundled('hyperswarm');
-
-function missing(cause: unknown): HearsayError {
-  const isAbsent = (cause as NodeJS.ErrnoException | null)?.code === 'ERR_MODULE_NOT_FOUND';
-  const why = isAbsent ? 'is not installed' : 'is installed but cannot be loaded';
-  const text = `Connecting to peers behind NATs needs the package hyperswarm, which ${why}. Run "npm install hyperswarm@4".`;
-  return new HearsayError('DependencyMissing', text, { package: 'hyperswarm' }, cause);
 }

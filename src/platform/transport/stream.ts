@@ -7,6 +7,9 @@
  * longer frame closes the connection before it is read. A frame's buffer is allocated once its length is known, so a
  * peer can hold at most one frame of memory, however it fragments its data.
  *
+ * Hyperswarm delivers each write only when all of it has arrived. On a slow line, a whole frame would take so long that the
+ * peer is marked down. So a frame is written in pieces, and the receiver reports each one as progress.
+ *
  * Node streams and streamx (hyperswarm) report their buffered bytes differently. This code relies only on the
  * backpressure signal of `write`. When it returns false, messages are queued and counted here until `drain`.
  */
@@ -36,6 +39,9 @@ const CLOSE_BIT = 0x8000_0000;
 /** The size limit of a close frame. It fits a 40-character code and a sentence. */
 const CLOSE_BYTES_MAX = 1_024;
 
+/** The size of one write: 2 s at 16 kbit/s. Smaller pieces cost more CPU time, because each is encrypted separately. */
+const PIECE_BYTES = 4_096;
+
 /** How long to wait for the peer to respond to a close before destroying the stream. */
 const CLOSE_TIMEOUT_MS = 1_000;
 
@@ -63,6 +69,7 @@ class StreamConnection implements Connection {
   #closeTimer: NodeJS.Timeout | undefined;
   #isOver = false;
   onMessage: (bytes: Uint8Array) => void = () => {};
+  onProgress: (() => void) | undefined;
   onClose: (code: string, reason: string) => void = () => {};
 
   constructor(stream: ByteStream, { remote, bufferBytesMax = BUFFER_BYTES_MAX }: StreamOptions) {
@@ -106,7 +113,10 @@ class StreamConnection implements Connection {
     if (this.#stuckBytes > 0) {
       this.#queue.push(frame);
       this.#queuedBytes += frame.length;
-    } else if (!this.#stream.write(frame)) this.#stuckBytes = frame.length;
+      return;
+    }
+    for (let at = 0; at < frame.length; at += PIECE_BYTES)
+      if (!this.#stream.write(frame.subarray(at, at + PIECE_BYTES))) this.#stuckBytes = frame.length;
   }
 
   #drained(): void {
@@ -154,7 +164,7 @@ class StreamConnection implements Connection {
       target.set(chunk.subarray(at, at + count), this.#filled);
       at += count;
       this.#filled += count;
-      if (this.#filled < target.length) return;
+      if (this.#filled < target.length) return this.onProgress?.();
       this.#filled = 0;
       if (this.#frame === null) this.#begin();
       // An empty frame is complete immediately.

@@ -1,6 +1,6 @@
 /** The interface that keeps a store connected. peers.ts implements it for Node, and the browser build for web pages. */
 import type { Sighting } from '../../platform/discovery/contract.ts';
-import type { DialOnce } from '../../platform/transport/contract.ts';
+import type { DialOnce, SwarmStatus } from '../../platform/transport/contract.ts';
 import type { Mesh, MeshStatus } from './mesh.ts';
 import type { DiscoveryStatus } from '../../platform/discovery/contract.ts';
 import type { Node } from '../node/node.ts';
@@ -15,6 +15,8 @@ export interface PeersStatus extends MeshStatus {
   readonly discovery: DiscoveryStatus | null;
   /** The number of hyperswarm connections. Null if hyperswarm is off. */
   readonly swarmConnections: number | null;
+  /** Absent if hyperswarm is off. */
+  readonly swarm?: SwarmStatus;
   /**
    * The IP addresses of this machine on networks that lead to other machines, as of the last 5 s. Empty if it is on no network.
    * Absent if that is unknown, as in a page.
@@ -68,4 +70,6 @@ export interface Network {
   status(): PeersStatus;
   /** Stops dialling and withdraws announcements. Existing links stay open. Idempotent. */
   stop(): Promise<void>;
+  /** Call after `stop`, once the links have closed. Releases what has carried them. */
+  close?(): void;
 }

@@ -347,6 +347,7 @@ export class Peers implements Network {
       refusedProofs: this.#listener === null ? null : Object.fromEntries(this.#listener.refusedCounts),
       discovery: discovery && sightings ? { ...discovery, sightings } : null,
       swarmConnections: this.#swarm?.connectionCount ?? null,
+      ...(this.#swarm && { swarm: this.#swarm.status }),
       ...(interfaces && { machineAddresses: networkAddressesOf(interfaces) }),
       ...(outdated.length > 0 && { outdated }),
     };
@@ -359,6 +360,12 @@ export class Peers implements Network {
     this.#seeker?.stop();
     this.mesh.stop();
     this.#listener?.close();
-    await Promise.all([this.#users.spaces?.stop(), this.#discovery?.stop(), this.#swarm?.close()]);
+    this.#swarm?.setSecrets([]);
+    await Promise.all([this.#users.spaces?.stop(), this.#discovery?.stop()]);
+  }
+
+  close(): void {
+    // Nothing waits for the DHT to confirm that the announcement is withdrawn.
+    void this.#swarm?.close();
   }
 }

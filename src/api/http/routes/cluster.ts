@@ -195,6 +195,7 @@ const STATUS: Schema = object(
       refusedProofs: orNull(COUNTS),
       discovery: orNull({ type: 'object' }),
       swarmConnections: orNull(COUNT),
+      'swarm?': object({ dht: oneOf('connecting', 'reachable', 'unreachable'), hasRandomNat: BOOLEAN }),
       'machineAddresses?': list(TEXT),
       'outdated?': list(object({ node: orNull(ID), name: orNull(TEXT), role: oneOf('member', 'leaf') })),
       'isPaused?': BOOLEAN,

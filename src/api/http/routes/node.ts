@@ -45,7 +45,7 @@ export const NODE_ROUTES: readonly Route[] = [
     method: 'GET',
     path: '/v1/doctor',
     /**
-     * It runs the checks `open files`, `directory` (free space), `keys` (an unfinished rotation), `node`, `clocks`,
+     * It runs the checks `open files`, `directory` (free space), `keys` (an unfinished rotation), `swarm`, `node`, `clocks`,
      * `members` (versions), `app` and `LAN`. It can be polled. `state` is `good`, `warning`, `bad` or `skipped`, and
      * `todo` is the suggested fix. Each check lists at most 50 findings, and `omitted` counts the rest.
      */
