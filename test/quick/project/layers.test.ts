@@ -114,7 +114,15 @@ const HYPERSWARM_PACKAGE = 'src/platform/transport/hyperswarm-package.ts';
 /** And this folder, so that commands encrypt their requests as the client does. */
 const SEALED_HTTP = 'src/platform/transport/sealed-http/';
 /** And these, so that a command reads a schema and a backup file as a node does, before it writes or replaces data. */
-const READERS = ['src/core/schema/catalog.ts', 'src/core/schema/described-field.ts', 'src/runtime/backup/coverage.ts'];
+const READERS = [
+  'src/core/schema/catalog.ts',
+  'src/core/schema/described-field.ts',
+  'src/runtime/backup/coverage.ts',
+  // For `--schema`, which converts values with the app's code as a member with rules does.
+  'src/api/http/data/collection-files/columns.ts',
+  'src/api/http/data/collection-files/shown-values.ts',
+  'src/app/collections/schema-description/publish.ts',
+];
 /** And these, so that a command finds the owner's token without loading the library. */
 const OWNER = ['src/api/store/as-owner.ts', 'src/platform/auth/owner.ts'];
 
