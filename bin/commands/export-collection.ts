@@ -21,6 +21,7 @@ import { isRecoded } from '../system/platform.ts';
 import { Progress } from '../output/progress.ts';
 import { sourceOf } from '../access/source.ts';
 import { counted } from '../formats/spaces-text.ts';
+import { type AppSchema, appSchemaOf } from '../input/app-schema.ts';
 import { textLines } from '../input/text.ts';
 import { type ExportOptions, reportMissing } from './export.ts';
 import { checkCompleteness } from '../access/freshness.ts';
@@ -37,11 +38,12 @@ export async function exportCollection(name: string, prefix: string, options: Ex
     throw usageFailure('--collection takes no prefix.', 'Make it part of the name, as in --collection user:7/tasks');
   const format = options.format ?? FILE_FORMATS.find((each) => out?.toLowerCase().endsWith(`.${each}`)) ?? 'jsonl';
   const target = out === undefined ? out : await targetOf(out, 'use "hearsay export" without --out');
+  const app = options.schema === undefined ? undefined : await appSchemaOf(options.schema, name, options.space);
   await using source = await sourceOf(options);
   const isCurrent = await checkCompleteness(source, options);
   const chunks = await source.data.bytes('GET', '/v1/export', { query: { collection: name } });
   const frame: Frame = { columns: [], counts: { end: 0, orphans: 0, hidden: 0 } };
-  const text = fileText(chunks, format, frame, target === undefined);
+  const text = fileText(chunks, format, frame, target === undefined, app);
   if (target === undefined) await pipeline(text, privateStdout(), { end: false });
   else
     await replaceFile(target, async (part) => {
@@ -61,10 +63,12 @@ async function* fileText(
   format: FileFormat,
   frame: Frame,
   isPrinted: boolean,
+  app: AppSchema | undefined,
 ): AsyncGenerator<string> {
   using progress = new Progress('export', 'rows');
   const isAscii = isPrinted && format !== 'csv' && isRecoded(isTerminal);
   let writer: FileWriter | undefined;
+  let rowOf = (row: JsonRow): JsonRow => row;
   let rowCount = 0;
   for await (const lines of textLines(chunks, true)) {
     let text = '';
@@ -72,10 +76,11 @@ async function* fileText(
       const json = JSON.parse(line) as JsonRow;
       if (writer === undefined) {
         frame.columns = json['columns'] as readonly FileColumn[];
+        if (app !== undefined) ({ columns: frame.columns, rowOf } = app.completing(frame.columns));
         writer = fileWriter(format, frame.columns);
         text += writer.start;
       } else if ('id' in json) {
-        text += writer.row(json, rowCount === 0);
+        text += writer.row(rowOf(json), rowCount === 0);
         rowCount++;
       } else {
         frame.counts = json as unknown as ExportEnd;
@@ -92,6 +97,8 @@ function report({ columns, counts }: Frame): void {
   const stored = columns.map(({ name }) => name).filter((name) => name.endsWith(STORED_SUFFIX));
   const unchecked = columns.filter(({ lacks }) => lacks !== undefined).map(({ name }) => name);
   if (stored.length > 0) note(`These columns have the values from before the app transforms them: ${listOf(stored)}.`);
+  if (stored.some((name) => !columns.some((column) => column.name + STORED_SUFFIX === name)))
+    note("The node lacks the app's code. To also get the values that the app shows, add --schema FILE.");
   if (unchecked.length > 0)
     note(`The app's validators did not run. It may hide or replace some values of ${listOf(unchecked)}.`);
   if (counts.trashed !== undefined)

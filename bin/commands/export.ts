@@ -24,6 +24,7 @@ export interface ExportOptions extends NodeOptions {
   readonly out?: string;
   readonly format?: 'jsonl' | 'csv' | 'json';
   readonly collection?: string;
+  readonly schema?: string;
   readonly files?: boolean;
   readonly allowEmpty?: boolean;
 }
@@ -33,6 +34,7 @@ export async function exportValues(
   { out, json, format, files, allowEmpty, ...options }: ExportOptions,
 ): Promise<void> {
   if (format === 'json') throw usageFailure('--format json needs --collection.', 'For stored keys, use jsonl or csv.');
+  if (options.schema !== undefined) throw usageFailure('--schema needs --collection.');
   // The name cannot choose the format, because CSV leaves data out.
   if (format === undefined && /\.csv$/i.test(out ?? ''))
     throw usageFailure(`${out} needs --format.`, 'Add --format csv, or --format jsonl for all data as JSON Lines.');

@@ -5,9 +5,9 @@
  * scanned for both before anything is written. A pipe cannot be read twice, so it is checked during the import. Any
  * other invalid line stops the import: the lines before it are written, and the command prints how to resume.
  *
- * An export has a header line and an end line. A header without an end line means that the file is truncated: its lines
- * are imported, and the command fails. A file without a header was not written by `hearsay export` and needs no end
- * line.
+ * An export has a header line and an end line. A header without an end line means that the file is truncated, and the
+ * command fails: before it writes, unless it reads a pipe or has `--allow-open-end`. A file without a header was not
+ * written by `hearsay export` and needs no end line.
  *
  * docs/reference/FORMATS.md describes the lines. Users keep their exports, so those of every earlier release must stay
  * importable.
@@ -19,12 +19,12 @@ import { EXIT, Failure, failureOf, usageFailure } from '../output/failure.ts';
 import { bytesText } from '../formats/format.ts';
 import { type CollectionOptions, importCollection } from '../import/collection/load.ts';
 import { openInput, readAll } from '../import/input.ts';
-import { importTable, ROWS_SHOWN, SHOWN_COLUMNS } from '../import/load.ts';
+import { CSV_OPTIONS, importTable, ROWS_SHOWN, SHOWN_COLUMNS } from '../import/load.ts';
 import { CHARS_A_REQUEST, ITEMS_A_REQUEST } from '../import/requests.ts';
 import { type Item, Ledgers, mayBeOfStock } from '../import/ledgers.ts';
 import { Skipped } from '../import/skipped.ts';
 import { StockImport } from '../import/stocks.ts';
-import { checkPrefix, count } from '../import/table.ts';
+import { checkPrefix, count, refusal } from '../import/table.ts';
 import { cutLine, note, print, printJson } from '../output/output.ts';
 import { Progress } from '../output/progress.ts';
 import { sourceOf } from '../access/source.ts';
@@ -36,6 +36,9 @@ export interface ImportOptions extends CollectionOptions {
 
 /** HTTP statuses for a request that is invalid or too large. */
 const REFUSALS: ReadonlySet<unknown> = new Set([400, 413]);
+
+/** The versions of the export format that this release reads. */
+const VERSIONS: ReadonlySet<unknown> = new Set([1, 2]);
 
 /** The maximum width of a key in an error message. */
 const KEY_COLUMNS = 60;
@@ -54,15 +57,7 @@ const TABLE_OPTIONS = [
   'only',
   'ignore',
   'replaceSlash',
-  'delimiter',
-  'headerLine',
-  'lastLine',
-  'allowShortRows',
-  'lastRow',
-  'totals',
-  'decimal',
-  'text',
-  'number',
+  ...CSV_OPTIONS,
   'stock',
   'counter',
 ] as const;
@@ -71,12 +66,21 @@ const GUESSED =
   'Read as an export, because the first line looks like a line of one. To import each line as a row instead, add --format jsonl.';
 
 export async function importValues(file: string, options: ImportOptions): Promise<void> {
-  const { format, skip, collection, lookup, empty, date, dateOrder, timeZone, setSeparator } = options;
-  if (options.idPrefix !== undefined && !options.makeIds) throw usageFailure('--id-prefix needs --make-ids.');
+  const { format, skip, collection, lookup, empty, date, dateOrder, timeZone, setSeparator, yearsFrom, schema } =
+    options;
+  if ((options.idPrefix ?? options.knownRows) !== undefined && !options.makeIds)
+    throw usageFailure('--id-prefix and --known-rows need --make-ids.');
+  if (options.makeIds && options.knownRows === undefined && (options.stocktake || empty === 'clear'))
+    throw usageFailure(
+      '--make-ids leaves stored rows alone.',
+      'For --stocktake or --empty clear, add --known-rows update.',
+    );
   if (options.idPrefix?.includes('/')) throw usageFailure('--id-prefix cannot have a slash, because an id cannot.');
   if (collection !== undefined) return await importCollection(file, collection, options);
-  if ((lookup ?? empty ?? date ?? timeZone ?? setSeparator) !== undefined)
-    throw usageFailure('--lookup, --empty, --date, --time-zone and --set-separator need --collection.');
+  if ((lookup ?? empty ?? date ?? timeZone ?? setSeparator ?? yearsFrom ?? schema) !== undefined)
+    throw usageFailure(
+      '--lookup, --empty, --date, --years-from, --time-zone, --set-separator and --schema need --collection.',
+    );
   if (dateOrder !== undefined && !options.makeIds) throw usageFailure('--date-order needs --collection or --make-ids.');
   const isTable = (format ?? 'export') !== 'export' || TABLE_OPTIONS.some((name) => options[name] !== undefined);
   const isExport = format === 'export' || skip !== undefined;
@@ -148,7 +152,7 @@ async function importExport(
   const { json, encoding, skip = 0, prefix = '' } = options;
   await using source = await sourceOf(options);
   const total = file === '-' ? null : await sizeOf(file);
-  if (total !== null) await checkLines(file, skip, encoding);
+  if (total !== null) await checkLines(file, options);
   const all: Imported = { written: 0, unchanged: 0, expired: 0 };
   const skipped = new Skipped();
   const stocks = new StockImport(options);
@@ -267,11 +271,12 @@ async function sizeOf(file: string): Promise<number | null> {
   }
 }
 
-/** Scans the file and throws if it has a wrong encoding or an inexact number. */
-async function checkLines(file: string, skip: number, encoding: string | undefined): Promise<void> {
-  let at = 0;
+/** Scans the file and throws if it has a wrong encoding or an inexact number, or lacks its end. */
+async function checkLines(file: string, { skip = 0, encoding, allowOpenEnd }: ImportOptions): Promise<void> {
+  let [at, openCount] = [0, 0];
   for await (const lines of readLines(file, { encoding, mayBeCut: true })) {
     for (const line of lines) {
+      openCount += nestingOf(line);
       if (++at <= skip) continue;
       try {
         parseJson(line);
@@ -281,6 +286,11 @@ async function checkLines(file: string, skip: number, encoding: string | undefin
       }
     }
   }
+  if (openCount > 0 && !allowOpenEnd)
+    throw refusal(
+      truncated(at).message,
+      'Nothing was written. Copy or export the file again. To import the lines that it has, add --allow-open-end.',
+    );
 }
 
 /** NUL and Ctrl-Z also count as blank. They appear between concatenated files and after a power failure. */
@@ -320,7 +330,7 @@ function nestingOf(line: string): number {
   if (!/"(?:export|end)"\s*:/.test(line)) return 0;
   try {
     const json = JSON.parse(line.trim()) as object;
-    return 'key' in json ? 0 : Number('export' in json) - Number('end' in json);
+    return 'key' in json ? 0 : Number('export' in json && VERSIONS.has(json.export)) - Number('end' in json);
   } catch {
     return 0;
   }
@@ -352,7 +362,7 @@ function kindOf({ at, json }: Item): 'item' | 'head' | 'end' {
   if ('key' in json) return 'item';
   if ('end' in json) return 'end';
   if ('export' in json) {
-    if (json.export === 1 || json.export === 2) return 'head';
+    if (VERSIONS.has(json.export)) return 'head';
     if (typeof json.export !== 'number') throw noLine(at, 'is an export header without a valid version');
     throw new Failure(
       EXIT.failed,

@@ -20,6 +20,8 @@ import {
 } from './common.ts';
 import { defineRestore } from './restore.ts';
 
+const SCHEMA_HELP = "collection: convert fields with the app's code in this module, if the node lacks it";
+
 export function defineMaintenance(program: Command): void {
   nodeCommand(program, 'doctor', 'Check this machine, the node and its members for problems, and suggest fixes.')
     .option('--dir <directory>', 'data directory to check if no node is running here', './.hearsay')
@@ -140,6 +142,7 @@ See docs/lan/BACKUP.md.`,
         'json',
       ]),
     )
+    .option('--schema <file>', SCHEMA_HELP)
     .addOption(atOption())
     .option('--allow-empty', 'keep no copy of the earlier --out file if there is nothing to export')
     .option('--no-files', 'leave out the contents of files')
@@ -176,6 +179,12 @@ file is kept as FILE.earlier.`,
     .option('--key <column>', 'the column that identifies a row; repeatable; default: id or key', collect)
     .option('--make-ids', 'derive ids from all cells of a row, or from those of --key; safe to repeat')
     .option('--id-prefix <text>', 'put this before each id of --make-ids, such as the name of an account')
+    .addOption(
+      new Option(
+        '--known-rows <action>',
+        '--make-ids: update overwrites edited rows, and replace also adds deleted ones again; default: keep',
+      ).choices(['keep', 'update', 'replace']),
+    )
     .option('--only <column>', 'import only this column, and the key; repeatable', collect)
     .option('--ignore <column>', 'leave out this column; repeatable', collect)
     .option('--rows <member>', 'JSON: the member that has the rows, such as cards or data.items')
@@ -193,7 +202,14 @@ file is kept as FILE.earlier.`,
     )
     .option('--last-line <line>', 'CSV: ignore everything below this line', parseCount(1, Number.MAX_SAFE_INTEGER))
     .option('--allow-short-rows', 'CSV: treat cells missing from the end of a row as empty')
-    .addOption(new Option('--last-row <action>', 'CSV: what to do with a last row of totals').choices(['keep', 'skip']))
+    .option('--allow-open-end', 'read a file that may be truncated, such as CSV without a final line break')
+    .option('--missing <text>', 'CSV: read this cell as empty, such as NULL or NA; repeatable', collect)
+    .addOption(
+      new Option('--last-row <action>', 'CSV: what to do with a last row of totals, or a footer').choices([
+        'keep',
+        'skip',
+      ]),
+    )
     .addOption(new Option('--totals <action>', 'CSV: what to do with all rows of totals').choices(['keep', 'skip']))
     .option('--text <column>', 'CSV: keep this column as text; repeatable', collect)
     .option('--number <column>', 'CSV: read this column as numbers, such as 9,5 or $9.50; repeatable', collect)
@@ -226,8 +242,18 @@ file is kept as FILE.earlier.`,
     )
     .option('--date <column>', 'collection: read this column as dates, also serial numbers; repeatable', collect)
     .addOption(
-      new Option('--date-order <order>', 'collection, --make-ids: how to read 01/02/2027').choices(['dmy', 'mdy']),
+      new Option('--date-order <order>', 'collection, --make-ids: how to read 01/02/2027').choices([
+        'dmy',
+        'mdy',
+        'ymd',
+      ]),
     )
+    .option(
+      '--years-from <year>',
+      'collection: the earliest year that two digits can mean, such as 1930 or 2000',
+      parseCount(1_000, 9_900),
+    )
+    .option('--schema <file>', SCHEMA_HELP)
     .option('--time-zone <name>', 'collection: the zone of dates that have none, such as Europe/Berlin')
     .option('--skip <lines>', 'export: skip this many lines first', parseCount(0, Number.MAX_SAFE_INTEGER))
     .addHelpText(

@@ -8,6 +8,7 @@
 import type { Value } from '../../src/index.ts';
 import { quoted, refusal, type TableOptions } from './table.ts';
 
+/** `ymd` hashes as `dmy` does. */
 type DateOrder = NonNullable<TableOptions['dateOrder']>;
 
 /** Returns the function that rewrites a cell. `cells` yields all that it will get, and is called at most once. */

@@ -16,11 +16,13 @@ export const THOUSANDS = /^[+-]?[1-9]\d{0,2}[.,]\d{3}$/;
 
 /** A number with a decimal comma or two thousands points, and perhaps a unit: `9,50 €`, `1.234,567`, `1.234.567`. */
 export const COMMA_STYLE =
-  /^[+-]?(?:\d+,(?:\d{1,2}|\d{4,})|0,\d+|\d{1,3}(?:\.\d{3})+,\d+|[1-9]\d{0,2}(?:\.\d{3}){2})\s?[\p{Sc}%]?$/u;
+  /^[+-]?(?:\p{Sc}\s?-?)?(?:\d+,(?:\d{1,2}|\d{4,})|0,\d+|\d{1,3}(?:[.\s]\d{3})+,\d+|[1-9]\d{0,2}(?:\.\d{3}){2})\s?(?:[\p{Sc}%]|[A-Z]{3})?$/u;
+const DOTTED_DATE = /^\d\d?\.\d\d?\.\d{4}\b|^\d\d\.\d\d\.\d\d$/;
 
 /**
  * Returns a function that tells whether `1.234` in a column means 1234. That is likely where spreadsheets save with semicolons, and
- * beside a decimal comma. With tabs, which spreadsheets use in every language, it is possible. Without semicolons, a cell such as
+ * beside a decimal comma. With tabs, which spreadsheets use in every language, it is possible, and also beside a date such as
+ * `04.01.2027`. Without semicolons, a cell such as
  * `0.5` rules it out for its column.
  */
 export function groupingIn(
@@ -29,19 +31,12 @@ export function groupingIn(
 ): (at: number) => 'likely' | 'possible' | 'no' {
   if (delimiter === ';') return () => 'likely';
   const hasCommas = records.some(({ cells }) => cells.some((cell) => COMMA_STYLE.test(cell)));
+  const isEnglish = delimiter === ',' && !records.some(({ cells }) => cells.some((cell) => DOTTED_DATE.test(cell)));
   const isFraction = (cell = ''): boolean => /^-?\d+\.\d+$/.test(cell) && !THOUSANDS.test(cell);
   return (at) => {
-    if ((!hasCommas && delimiter === ',') || records.some(({ cells }) => isFraction(cells[at]))) return 'no';
+    if ((!hasCommas && isEnglish) || records.some(({ cells }) => isFraction(cells[at]))) return 'no';
     return hasCommas ? 'likely' : 'possible';
   };
-}
-
-export function whyFraction(records: readonly CsvRecord[], name: string, at: number): string[] {
-  const { line, cells } = records.find((record) => THOUSANDS.test(record.cells[at] ?? '')) ?? {};
-  if (cells === undefined) return [];
-  return [
-    `Column ${quoted(name)} is read with a decimal point. If ${cells[at]} on line ${line} is a whole number, use --text ${shellQuote(name)}`,
-  ];
 }
 
 /** Whether a cell reads back as typed. With `mayGroup`, 1.234 may mean 1234, so it does not. */
@@ -56,11 +51,6 @@ const UNIT = /\s?[\p{Sc}%]\s?/u;
 /** Explains a text column that mostly looks like numbers, unless its cause is an identifier such as 007. */
 export function whyText(records: readonly CsvRecord[], name: string, at: number, mayGroup: boolean): string[] {
   const filled = records.filter(({ cells }) => cells[at]);
-  const rounded = filled.find(({ cells }) => ROUNDED.test(cells[at] ?? ''));
-  if (rounded !== undefined)
-    return [
-      `Line ${rounded.line}: ${quoted(rounded.cells[at] ?? '')} in column ${quoted(name)} ${IS_ROUNDED}, and is stored as text. If it is a quantity, use --number ${shellQuote(name)}`,
-    ];
   const numeric = filled.filter(({ cells }) =>
     /^[-+−(]?\p{Nd}[\p{Nd}.,\s]*(?:e[+-]?\d+|[-)])?$/iu.test((cells[at] ?? '').replace(UNIT, '')),
   );
@@ -86,13 +76,12 @@ export function typeOf(records: readonly CsvRecord[], at: number, mayGroup: bool
 
 /** How a spreadsheet shows a long number, and saves it as CSV. The barcode 4006380000017 becomes 4.00638E+12. */
 const ROUNDED = /^\d(?:[.,]\d+)?E\+0?[1-9]\d$/i;
-const IS_ROUNDED = 'looks like a long number that a spreadsheet has rounded';
 
 /** Throws `CellError`. */
 export function checkNotRounded(cell: string, column: string, isQuantity = false): void {
   if (!ROUNDED.test(cell)) return;
   throw new CellError(
-    IS_ROUNDED,
+    'looks like a long number that a spreadsheet has rounded',
     `Its last digits are lost. Format the column as text in the spreadsheet, and enter them again. If the cell is right, use ${isQuantity ? '--number' : '--text'} ${shellQuote(column)}`,
   );
 }

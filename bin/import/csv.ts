@@ -6,10 +6,11 @@ import { amountTypesOf } from './amounts.ts';
 import { columnOf, textOf, valueOf } from './cells.ts';
 import { isData } from './cell-shapes.ts';
 import { checkIgnored, chosenAmong } from './chosen-columns.ts';
-import { checkNotRounded, type ColumnType, groupingIn, typeOf, whyFraction, whyText } from './column-types.ts';
+import { checkNotRounded, type ColumnType, groupingIn, typeOf, whyText } from './column-types.ts';
 import { detectedKey, emptyKey, idOf, isKeyName, type Key, keyOf } from './keys.ts';
 import { type CsvRecord, type Layout, layoutOf, widthOf } from './layout.ts';
 import { idMaker } from './made-ids.ts';
+import { withoutMissing } from './missing-values.ts';
 import { numberReader } from './numbers.ts';
 import { checkOneTable } from './second-table.ts';
 import { headerMatcher, isBalanceRow, totalsRows } from './summary-rows.ts';
@@ -49,14 +50,15 @@ export function csvTable(text: string, options: TableOptions): Table {
     );
     return typedTable(gridOf(layout, options), options);
   }
-  const warnings = checkOneTable(layout.records, options.key);
-  return { ...exportedTable(withoutRowNumbers(layout), options), warnings };
+  checkOneTable(layout.records, options);
+  return exportedTable(withoutRowNumbers(layout), options);
 }
 
 /** Checks the shape of the table, finds its key, and leaves out what is no data. Columns may share a name if `mayRepeat` allows it. */
 export function gridOf(whole: Layout, options: TableOptions, mayRepeat?: (name: string) => boolean): Grid {
   if (options.rows !== undefined) throw usageFailure('--rows applies only to JSON.', 'Leave it out.');
-  const warnings = checkOneTable(whole.records, options.key);
+  checkOneTable(whole.records, options);
+  const warnings: string[] = [];
   const layout = withoutRowNumbers(whole);
   if (layout !== whole)
     warnings.push('The first column is left out, because it has no name and only numbers the rows.');
@@ -88,17 +90,24 @@ export function gridOf(whole: Layout, options: TableOptions, mayRepeat?: (name: 
   const { keyColumns } = key;
   const [firstKey = ''] = keyColumns;
   checkOneHeader(layout, headerMatcher(names, firstKey || (present[0] ?? '')));
-  if (options.makeIds) warnings.push(...footerWarnings(layout));
+  if (options.makeIds && options.lastRow !== 'keep') checkNoFooter(layout);
   const totals = new Set(totalsToSkip(layout, present.length, names.indexOf(firstKey), options));
   if (totals.size > 0) warnings.push(`Rows of totals left out: ${count(totals.size)}.`);
   const kept = names.map((name, at) => (isChosen(headers[at]!) || keyColumns.includes(name) ? name : ''));
+  const records = layout.records.filter((record) => !totals.has(record));
+  checkEnd({ ...layout, records }, options);
+  const filled = withoutMissing(
+    records,
+    kept.map((name) => (keyColumns.includes(name) ? '' : name)),
+    options,
+  );
   return {
     ...layout,
-    records: layout.records.filter((record) => !totals.has(record)),
+    records: filled.records,
     names: kept,
     allNames: names,
     ...key,
-    warnings,
+    warnings: [...warnings, ...filled.warnings],
   };
 }
 
@@ -114,7 +123,11 @@ export function idReader(
   if (idsMadeFrom !== undefined) {
     // The ids of stored rows are hashes of these names and cells, so what is passed here must not change (made-ids.ts).
     const used = [...allNames.entries()].filter(([, name]) => idsMadeFrom.includes(name));
-    return idMaker(records, ({ cells }) => used.map(([at, name]) => [name, cells[at] ?? '']), options);
+    return idMaker(
+      records,
+      ({ cells, original = cells }) => used.map(([at, name]) => [name, original[at] ?? '']),
+      options,
+    );
   }
   return ({ line, cells }) => {
     const parts = keyColumns.map((column) => {
@@ -135,11 +148,6 @@ function typedTable(grid: Grid, options: TableOptions): Table {
   const mayGroup = names.map((_, at) => grouping(at) === 'likely');
   const amounts = amountTypesOf(options);
   const numbers = [...(options.number ?? []), ...amounts.keys()];
-  if (options.decimal !== undefined && numbers.length === 0)
-    throw usageFailure(
-      '--decimal applies only to the columns that --number names.',
-      'Name a column with --number, --stock or --counter.',
-    );
   for (const name of [...(options.text ?? []), ...numbers])
     if (!present.includes(name))
       throw refusal(
@@ -150,11 +158,16 @@ function typedTable(grid: Grid, options: TableOptions): Table {
     if (options.text?.includes(name) || (name === 'id' && isKey[at])) return 'text';
     return numbers.includes(name) ? 'number' : typeOf(records, at, mayGroup[at] as boolean);
   });
+  if (options.decimal !== undefined && numbers.length === 0 && !names.some((_, at) => grouping(at) === 'possible'))
+    throw usageFailure(
+      '--decimal applies only to the columns that --number names.',
+      'Name a column with --number, --stock or --counter.',
+    );
   const readers = names.map((name, at) =>
     numberReader({
       cells: () => records.map(({ cells }) => cells[at] ?? ''),
-      mayGroup: mayGroup[at] as boolean,
-      decimal: numbers.includes(name) ? options.decimal : undefined,
+      mayGroup: grouping(at) !== 'no',
+      decimal: numbers.includes(name) || grouping(at) === 'possible' ? options.decimal : undefined,
       isAmount: amounts.has(name),
     }),
   );
@@ -166,8 +179,7 @@ function typedTable(grid: Grid, options: TableOptions): Table {
       ...grid.warnings,
       ...names.flatMap((name, at) => {
         if (name === '' || isKey[at] || options.text?.includes(name)) return [];
-        if (types[at] === 'text') return whyText(records, name, at, mayGroup[at] as boolean);
-        return grouping(at) === 'possible' && !numbers.includes(name) ? whyFraction(records, name, at) : [];
+        return types[at] === 'text' ? whyText(records, name, at, mayGroup[at] as boolean) : [];
       }),
     ],
     *rows() {
@@ -180,6 +192,8 @@ function typedTable(grid: Grid, options: TableOptions): Table {
           const name = names[at] as string;
           const cell = amounts.has(name) ? typed.trim() : typed;
           if (cell === '' || name === '' || (hasPairs && isKey[at])) continue;
+          if (types[at] === 'text' && cell.includes('E') && !options.text?.includes(name))
+            readCell(line, name, cell, () => checkNotRounded(cell, name));
           if (types[at] === 'number') fields.push([name, readCell(line, name, cell, readers[at]!)]);
           else fields.push([name, types[at] === 'boolean' ? cell.toLowerCase() === 'true' : cell]);
         }
@@ -210,18 +224,28 @@ function checkHasHeader({ header }: Layout): void {
 }
 
 /**
- * Warns of a footer below the table: a row with a single cell, which has text in a column of dates or numbers. With
+ * Throws for a footer below the table: a row with a single cell, which has text in a column of dates or numbers. With
  * `--make-ids`, it would be imported, because there is no empty key to refuse it for.
  */
-function footerWarnings({ records }: Layout): string[] {
+function checkNoFooter({ records }: Layout): void {
   const at = records.findLastIndex(({ cells }) => cells.filter((cell) => cell !== '').length > 1);
   const [last, next] = [records[at], records[at + 1]];
-  if (last === undefined || next === undefined) return [];
+  if (last === undefined || next === undefined) return;
   const column = widthOf(next.cells) - 1;
-  if (!isData(last.cells[column] ?? '') || isData(next.cells[column]!)) return [];
-  return [
-    `Line ${next.line} has only text, and is read as a row. If it starts a footer, use --last-line ${next.line - 1}`,
-  ];
+  if (!isData(last.cells[column] ?? '') || isData(next.cells[column]!)) return;
+  throw refusal(
+    `Line ${next.line} has only text, and could be a row or a footer.`,
+    `If it starts a footer, use --last-line ${next.line - 1}. If it is a row, use --last-row keep.`,
+  );
+}
+
+/** A row that is left out may be truncated. */
+function checkEnd({ records, openRecord }: Layout, { allowOpenEnd }: TableOptions): void {
+  if (openRecord === undefined || allowOpenEnd || records.at(-1)?.line !== openRecord.line) return;
+  throw refusal(
+    `The file ends without a line break, so the last cell of line ${openRecord.line}, ${quoted(openRecord.cells.at(-1) ?? '')}, may be truncated.`,
+    'If it is complete, as Google Sheets and Airtable write it, add --allow-open-end. Otherwise copy the file again, or use --last-row skip.',
+  );
 }
 
 /** Throws unless each cell belongs to exactly one named column. */
@@ -286,6 +310,7 @@ function exportedTable(layout: Layout, options: TableOptions): Table {
   const { delimiter, header, records } = layout;
   const names = header.cells.slice(0, widthOf(header.cells));
   checkShape(layout, names, options);
+  checkEnd(layout, options);
   // A key may be called ~key, so only an exact copy is a header.
   checkOneHeader(layout, (cells) => names.length > 1 && names.every((name, at) => name === cells[at]?.trimStart()));
   if (

@@ -18,6 +18,8 @@ export interface CsvRecord {
   readonly cells: readonly string[];
   /** The number of blank lines between the previous record and this one. */
   readonly blanksAbove: number;
+  /** The cells before `--missing` emptied some. */
+  readonly original?: readonly string[];
 }
 
 export interface Layout {
@@ -27,6 +29,8 @@ export interface Layout {
   readonly records: readonly CsvRecord[];
   /** Whether lines above the header were taken for a title. */
   readonly hasTitle: boolean;
+  /** The last record, if the file may have been cut off inside it. */
+  readonly openRecord: CsvRecord | undefined;
 }
 
 const DELIMITERS = [',', ';', '\t', '|'];
@@ -59,10 +63,21 @@ export function layoutOf(file: string, options: TableOptions): Layout {
   const [header, ...records] = recordsOf(text.slice(skipLines(text, 0, line - 1)), line, delimiter);
   if (header === undefined) throw refusal(`There is no header at or after line ${line}.`, 'Check the file.');
   if (widthOf(header.cells) > COLUMNS_MAX) throw tooMany(header.line, 'columns');
+  const openRecord = mayBeCut(text, delimiter, records) ? records.at(-1) : undefined;
   if (options.lastRow === 'skip') records.pop();
   // A Markdown table has a line of dashes below its header.
   if (delimiter === '|' && records[0]?.cells.every((cell) => /^(?::?-{3,}:?|:-+:?|-+:)?$/.test(cell))) records.shift();
-  return { delimiter, header, records, hasTitle: guess.hasTitle };
+  return { delimiter, header, records, hasTitle: guess.hasTitle, openRecord };
+}
+
+/** `-900.00` may have been cut to `-90`, unless a line break or a closing quote follows it. Some last cells cannot be a fragment. */
+function mayBeCut(text: string, delimiter: string, records: readonly CsvRecord[]): boolean {
+  const line = text.slice(text.lastIndexOf('\n') + 1);
+  const cells = records.at(-1)?.cells ?? [];
+  const isBlank = line.replaceAll(delimiter, '').trim() === '';
+  const isClosed = line.endsWith('"') || (line.startsWith('|') && line.endsWith('|'));
+  const isInFlags = records.every((record) => /^(?:true|false|yes|no)$/i.test(record.cells[cells.length - 1] ?? ''));
+  return !isBlank && !isClosed && !isInFlags;
 }
 
 function delimiterOf(option: string | undefined): string | undefined {

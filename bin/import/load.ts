@@ -10,6 +10,7 @@ import { checkShown } from './collection/shown.ts';
 import { csvTable } from './csv.ts';
 import { decodeFile } from './decode.ts';
 import { jsonTable } from './json.ts';
+import { newRowsOf, noteKnownRows } from './known-rows.ts';
 import { type Checked, checkPrefix, checkRows, count, type Row, type Table, type TableOptions } from './table.ts';
 import { StockImport, type StockOptions } from './stocks.ts';
 import { Upload } from './upload.ts';
@@ -23,17 +24,27 @@ export const SHOWN_COLUMNS = 200;
 
 export type CheckedTable = Table & Checked & { readonly encoding: string };
 
+export const CSV_OPTIONS = [
+  'delimiter',
+  'headerLine',
+  'lastLine',
+  'allowShortRows',
+  'lastRow',
+  'totals',
+  'decimal',
+  'missing',
+  'text',
+  'number',
+] as const;
+
 /** Decodes, parses and checks a whole file. Throws `InvalidText` or `InvalidItem`. */
 export function readTable(file: string, bytes: Buffer, options: TableOptions): CheckedTable {
   const { text, encoding } = decodeFile(bytes, options.encoding);
-  const { delimiter, headerLine, lastLine, allowShortRows, lastRow, totals, decimal, text: texts, number } = options;
-  const hasCsvOption =
-    (delimiter ?? headerLine ?? lastLine ?? allowShortRows ?? lastRow ?? totals ?? decimal ?? texts ?? number) !==
-    undefined;
+  const hasCsvOption = CSV_OPTIONS.some((name) => options[name] !== undefined);
   const format = options.format ?? formatOf(file, text);
   if (format !== 'csv' && hasCsvOption)
     throw usageFailure(
-      '--delimiter, --header-line, --last-line, --allow-short-rows, --last-row, --totals, --decimal, --text and --number apply only to CSV.',
+      '--delimiter, --header-line, --last-line, --allow-short-rows, --last-row, --totals, --decimal, --missing, --text and --number apply only to CSV.',
       'If the file is CSV, add --format csv.',
     );
   const read = format === 'csv' ? csvTable(text, options) : jsonTable(text, options, format === 'jsonl');
@@ -58,12 +69,15 @@ export async function importTable(file: string, bytes: Buffer, options: LoadOpti
   const summary = { file, ...detected, encoding, rows: rowCount, warnings };
   if (options.dryRun) return await preview(table, summary, options);
   await using source = await sourceOf(options);
+  const newRows = await newRowsOf(source, table, prefix, options);
+  const sent = { ...table, rows: newRows.rows };
   // A CSV export is a copy of stored data, which may have hidden rows.
-  const unshown = detected.format === 'csv export' ? [] : await checkShown(source, table, options);
+  const unshown = detected.format === 'csv export' ? [] : await checkShown(source, sent, options);
   if (!json) for (const warning of unshown) note(warning);
   const stocks = new StockImport(options);
-  const upload = new Upload(source, table, prefix, stocks);
-  await upload.run(rowCount);
+  const upload = new Upload(source, sent, prefix, stocks);
+  await upload.run(rowCount - newRows.leftOutCount);
+  await newRows.record();
   const { written, unchanged, skipped } = upload;
   stocks.report();
   skipped.report();
@@ -73,9 +87,11 @@ export async function importTable(file: string, bytes: Buffer, options: LoadOpti
       warnings: [...warnings, ...unshown],
       written,
       unchanged,
+      ...newRows.counts,
       ...skipped.json(),
       ...stocks.json(),
     });
+  noteKnownRows(newRows);
   const rows = `${count(rowCount)} ${rowCount === 1 ? 'row' : 'rows'}`;
   note(`${rows}: ${count(written)} values written, ${count(unchanged)} unchanged`);
 }

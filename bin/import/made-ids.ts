@@ -2,7 +2,7 @@
  * `--make-ids`: derives an id from the cells of a row, for files that have none, such as bank statements.
  *
  * The id is a hash of the column names and the filled cells. A row therefore has the same id in every file, and importing
- * a file again, or one that overlaps it, adds only the rows that are new. Equal rows in one file are all kept: the second
+ * a file again, or one that overlaps it, adds only the rows that are new (known-rows.ts). Equal rows in one file are all kept: the second
  * gets the suffix `-2`, and so on. Equal rows in two files cannot be told from an overlap, and are one row.
  *
  * Stored rows have these ids. Any change to the hashed text would double them at the next import.

@@ -3,7 +3,7 @@
  *
  * Blank lines also separate groups of rows, so the line below one must look like a header: it has only names, and one of
  * them is the name of a key column, or stands in a column of numbers, dates, booleans, addresses or codes. Two tables
- * that hold only words cannot be told apart, and get a warning.
+ * that hold only words cannot be told apart from two groups, so `--last-line` must say where the table ends.
  */
 import { isData, shapeOf } from './cell-shapes.ts';
 import { isKeyName } from './keys.ts';
@@ -15,12 +15,11 @@ const SAMPLE_ROWS = 20;
 /** The most lines of a title above a header. */
 const TITLE_LINES_MAX = 3;
 
-/** Throws if a second table starts among `records`. Returns a warning if one may. */
-export function checkOneTable(records: readonly CsvRecord[], key: TableOptions['key']): string[] {
+/** Throws if a second table may start among `records`. */
+export function checkOneTable(records: readonly CsvRecord[], { key, lastLine }: TableOptions): void {
   // Some programs write a blank line after every row.
   const spacing = records.slice(1).reduce((least, { blanksAbove }) => Math.min(least, blanksAbove), Infinity);
   const usual = records.length > 2 ? spacing : 0;
-  const warnings: string[] = [];
   for (const [start, first] of records.entries()) {
     if (start === 0 || first.blanksAbove <= usual) continue;
     const titleCount = records
@@ -36,10 +35,16 @@ export function checkOneTable(records: readonly CsvRecord[], key: TableOptions['
         `Line ${line} looks like the header of a second table.`,
         `${advice} If it is a row, remove the blank line ${first.line - 1}.`,
       );
-    warnings[0] ??= `Line ${line} follows a blank line, and is read as a row. Does it start a second table? ${advice}`;
+    // No column is called `n/a`.
+    if (lastLine === undefined && !cells.some((cell) => cell !== '' && shapeOf(cell) === 'empty'))
+      throw refusal(
+        `Line ${line} follows a blank line, and could be a row or the header of a second table.`,
+        `${advice} If it is a row, use --last-line ${endOf(records.at(-1)!)}`,
+      );
   }
-  return warnings;
 }
+
+const endOf = ({ line, cells }: CsvRecord): number => line + cells.join().split('\n').length - 1;
 
 /** Whether `cell` is a name, and the same column of `rows` has data of another shape. */
 function standsOut(cell: string, column: number, rows: readonly CsvRecord[]): boolean {

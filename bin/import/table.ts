@@ -13,7 +13,8 @@ export interface TableOptions {
   readonly key?: string | readonly string[];
   readonly makeIds?: boolean;
   readonly idPrefix?: string;
-  readonly dateOrder?: 'dmy' | 'mdy';
+  readonly knownRows?: 'keep' | 'update' | 'replace';
+  readonly dateOrder?: 'dmy' | 'mdy' | 'ymd';
   readonly rows?: string;
   readonly only?: readonly string[];
   readonly ignore?: readonly string[];
@@ -25,6 +26,10 @@ export interface TableOptions {
   readonly headerLine?: number;
   readonly lastLine?: number;
   readonly allowShortRows?: boolean;
+  readonly allowOpenEnd?: boolean;
+  readonly missing?: readonly string[];
+  /** Not a flag: `export --collection` has written the file, so a doubtful cell gets only a warning. */
+  readonly isExport?: boolean;
   readonly lastRow?: 'keep' | 'skip';
   readonly totals?: 'keep' | 'skip';
   readonly decimal?: 'comma' | 'point';
@@ -118,6 +123,9 @@ export function respelled(names: readonly string[], options: TableOptions, line:
   }
   return result;
 }
+
+export const isListed = (names: readonly string[] | undefined, header: string): boolean =>
+  names?.some((name) => name.toLowerCase() === header.toLowerCase()) === true;
 
 /** Returns a flag once for each column, as a shell takes it. */
 export const flagsFor = (flag: string, names: readonly string[]): string =>

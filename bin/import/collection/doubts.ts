@@ -1,19 +1,14 @@
 /**
  * Finds the cells that their field accepts, but that probably mean something else, such as the serial number of a date in
- * a `field(new Date(0))`. They get a warning and no error, because an export may have such values.
+ * a `field(new Date(0))`. A flag or a tag says that they are meant.
  */
-import { type FileColumn, markedText } from '../../../src/api/text/collection-file.ts';
+import { type FileColumn, markedText, VALUE_TAG } from '../../../src/api/text/collection-file.ts';
 import type { Value } from '../../../src/index.ts';
 import { shellQuote } from '../../formats/format.ts';
-import { jsonText } from '../../output/controls.ts';
-import { count, quoted } from '../table.ts';
+import { CellError, isListed } from '../table.ts';
 import { isSerialDate } from './dates.ts';
 import { splitDoubts } from './list-cell.ts';
-import { type Cells, isListed, type ValueOptions } from './values.ts';
-
-/** A formula that has failed, a column that was too narrow, and NULL as databases dump it. */
-const PLACEHOLDER =
-  /^(?:#(?:N\/A|NV|DIV\/0!|NULL!|(?:VALUE|WERT|VALEUR|REF|BEZUG|NUM|ZAHL|SPILL)!|(?:NAME|NOM)\?)|#{5,}|Err:5\d\d|\\N|NULL)$/;
+import { type Cells, type ValueOptions } from './values.ts';
 
 type Kind = FileColumn['kinds'][number];
 
@@ -29,6 +24,8 @@ const KIND_NAMES: Readonly<Record<Kind, string>> = {
   null: 'null',
 };
 
+const FLAGS: Partial<Record<Kind, string>> = { string: '--text', number: '--number', date: '--date' };
+
 /** `value` must not be null. */
 function kindOf(value: Value): Kind {
   if (value instanceof Date) return 'date';
@@ -42,9 +39,7 @@ export class Doubts {
   readonly #source: Cells;
   /** A flag has named the kind, so the user has looked at the column. */
   readonly #isChosen: boolean;
-  readonly #splitDoubtOf: ((cell: string) => string | undefined) | undefined;
-  readonly #lines = new Set<number>();
-  #first: string | undefined;
+  readonly #splitDoubtOf: ((cell: string) => CellError | undefined) | undefined;
 
   constructor(column: FileColumn, source: Cells, { text, number, date, setSeparator }: ValueOptions) {
     this.#column = column;
@@ -53,41 +48,38 @@ export class Doubts {
     this.#splitDoubtOf = setSeparator ? undefined : splitDoubts(source.cells);
   }
 
-  /** `value` is what was read from `cell`. A line may be noted again. */
-  note(line: number, cell: Value, value: Value | undefined): void {
-    if (this.#isChosen || value === undefined || value === null) return;
-    const isExplicit = typeof cell === 'string' && (cell.startsWith('{"$') || markedText(cell) !== undefined);
-    const doubt = isExplicit ? undefined : this.#doubtOf(cell, value);
-    if (doubt === undefined) return;
-    this.#lines.add(line);
-    const shown = quoted(typeof cell === 'string' ? cell : jsonText(cell));
-    this.#first ??= `Line ${line}: ${shown} in column ${quoted(this.#source.header)} ${doubt}`;
+  /** `value` is what was read from `cell`. */
+  about(cell: Value, value: Value | undefined): CellError | undefined {
+    if (this.#isChosen || value === undefined || value === null) return undefined;
+    // JSON has said what an object or array is.
+    if (typeof cell === 'object') return undefined;
+    const text = String(cell);
+    return text.startsWith('{"$') || markedText(text) !== undefined ? undefined : this.#doubtOf(text, value);
   }
 
-  get warnings(): string[] {
-    const { size } = this.#lines;
-    return this.#first === undefined ? [] : [this.#first + (size > 1 ? ` (${count(size)} doubtful cells)` : '')];
-  }
-
-  #doubtOf(cell: Value, value: Value): string | undefined {
+  #doubtOf(cell: string, value: Value): CellError | undefined {
     const { type, kinds, isUntyped, storedName } = this.#column;
     const header = shellQuote(this.#source.header);
-    if ([value].flat().some((each) => typeof each === 'string' && PLACEHOLDER.test(each)))
-      return `looks like an error or a missing value, and is stored as text. If it is right, use --text ${header}`;
     if (type === 'set') {
-      const isSplit = typeof cell === 'string' && /^-?[\d.]+,\d+$/.test(cell) && this.#source.mayGroup;
-      if (isSplit && kinds.includes('number')) return 'is read as two numbers. If it is one, write it like [1.5]';
-      return typeof cell === 'string' ? this.#splitDoubtOf?.(cell.trim()) : undefined;
+      const isSplit = /^-?[\d.]+,\d+$/.test(cell) && this.#source.mayGroup;
+      if (isSplit && this.#splitDoubtOf && kinds.includes('number'))
+        return new CellError(
+          'could be one number or two',
+          'For two, use --set-separator , and for one, write it like [1.5]',
+        );
+      return this.#splitDoubtOf?.(cell.trim());
     }
     // A column without `storedName` has the result of a transform, whose kind is only a guess.
     const [expected] = isUntyped && storedName !== undefined ? kinds : [];
     const kind = kindOf(value);
     if (expected === undefined || kinds.includes(kind)) return undefined;
-    const problem = `is stored as ${KIND_NAMES[kind]}, but the field's default is ${KIND_NAMES[expected]}.`;
+    const problem = `is ${KIND_NAMES[kind]}, but the field's default is ${KIND_NAMES[expected]}`;
     if (expected === 'date' && typeof value === 'number' && isSerialDate(String(value)))
-      return `${problem} If it is a spreadsheet's serial number of a date, import the file with --date ${header}`;
-    const flag = { string: '--text', number: '--number', date: '--date' }[expected as string];
-    const canConvert = flag !== undefined && (kind === 'string' || (kind === 'number' && expected === 'string'));
-    return `${problem} ${canConvert ? `To convert it, use ${flag} ${header}` : 'Check the cell.'}`;
+      return new CellError(problem, `If it is a spreadsheet's serial number of a date, use --date ${header}`);
+    const flagOf = (each: Kind): string | undefined => FLAGS[each] && `${FLAGS[each]} ${header}`;
+    const canConvert = flagOf(expected) && (kind === 'string' || (kind === 'number' && expected === 'string'));
+    const convert = canConvert ? `To convert it, use ${flagOf(expected)}` : 'Correct the cell';
+    const keep = flagOf(kind) ?? `{"${VALUE_TAG}":${cell.slice(0, 20).toLowerCase()}} in its place`;
+    return new CellError(problem, `${convert}. If it is right, use ${keep}`);
   }
 }

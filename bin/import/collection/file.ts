@@ -10,10 +10,21 @@ import { gridOf, idReader } from '../csv.ts';
 import { type JsonOptions, jsonTable } from '../json.ts';
 import { detectedKey, isKeyName, withoutSlashes } from '../keys.ts';
 import { layoutOf } from '../layout.ts';
-import { type Cell, CellError, flagsFor, listOf, quoted, refusal, type Row, SLASH_HINT, type Table } from '../table.ts';
+import {
+  type Cell,
+  CellError,
+  flagsFor,
+  isListed,
+  listOf,
+  quoted,
+  refusal,
+  type Row,
+  SLASH_HINT,
+  type Table,
+} from '../table.ts';
 import { Doubts } from './doubts.ts';
 import { withFieldsLifted } from './nested-fields.ts';
-import { type Cells, isListed, type ValueOptions, ValueReader } from './values.ts';
+import { type Cells, type ValueOptions, ValueReader } from './values.ts';
 
 /** A file whose cells have no types yet. */
 interface RawTable extends Omit<Table, 'rows'> {
@@ -36,22 +47,24 @@ export function collectionTable(
   const options = given.makeIds ? given : { key: 'id', ...given };
   const raw = format === 'csv' ? rawCsv(text, columns, options) : rawJson(text, columns, options, format === 'jsonl');
   const matches = matchHeaders(raw, columns, options);
+  const warnings = new Map<string, string>();
   const cellOf = ({ line, key }: Pick<Row, 'line' | 'key'>, header: string, cell: Value): Cell[] => {
     const { column, reader, doubts } = matches.get(header) ?? {};
     if (column === undefined || reader === undefined) return [];
+    const textOf = ({ message }: CellError): string =>
+      `Line ${line}, row ${quoted(key)}: ${quoted(typeof cell === 'string' ? cell : jsonText(cell))} in column ${quoted(header)} ${message}.`;
     try {
       const read =
         format === 'csv' ? reader.fromCsv(cell as string) : reader.fromJson(column.reference ? withoutOid(cell) : cell);
       const value = column.reference && typeof read === 'string' ? withoutSlashes(read, options) : read;
-      doubts?.note(line, cell, value);
+      const doubt = doubts?.about(cell, value);
+      if (doubt !== undefined && !options.isExport && (format === 'csv' || column.type === 'set')) throw doubt;
+      // A value in JSON has its type, so it is no guess. Nor is one in an export.
+      if (doubt !== undefined && !warnings.has(header)) warnings.set(header, `${textOf(doubt)} ${doubt.hint}`);
       return [{ fields: [column.name], type: 'register', value }];
     } catch (error) {
       if (!(error instanceof CellError)) throw error;
-      const shown = quoted(typeof cell === 'string' ? cell : jsonText(cell));
-      throw refusal(
-        `Line ${line}, row ${quoted(key)}: ${shown} in column ${quoted(header)} ${error.message}.`,
-        error.hint,
-      );
+      throw refusal(textOf(error), error.hint);
     }
   };
   const merged =
@@ -62,7 +75,7 @@ export function collectionTable(
   return {
     detected: { ...raw.detected, columns: types },
     get warnings() {
-      return [...(raw.warnings ?? []), ...[...matches.values()].flatMap(({ doubts }) => doubts.warnings)];
+      return [...(raw.warnings ?? []), ...warnings.values()];
     },
     *rows() {
       for (const row of raw.rows()) {
@@ -123,7 +136,7 @@ function rawCsv(text: string, columns: readonly FileColumn[], options: ValueOpti
   const sources = names.map((header, at) => ({
     header,
     cells: () => records.map(({ cells }) => cells[at] ?? ''),
-    mayGroup: grouping(at) !== 'no',
+    mayGroup: !options.isExport && grouping(at) !== 'no',
   }));
   return {
     detected: { format: 'csv', delimiter, headerLine: grid.header.line, ...detectedKey(grid) },

@@ -119,10 +119,10 @@ function quotedAt(text: string, start: number, hasEscapes: boolean): { text: str
 }
 
 /**
- * Returns a function that says why a cell of the column may have been split wrongly. In a column that has `a; b`, the cell
+ * Returns a function that says why it is unclear how to split a cell of the column. In a column that has `a; b`, the cell
  * `Lee, Ann` may be one element. Its cost does not grow with the column.
  */
-export function splitDoubts(cells: () => readonly string[]): (cell: string) => string | undefined {
+export function splitDoubts(cells: () => readonly string[]): (cell: string) => CellError | undefined {
   const plainSeparator = (cell: string): string | undefined => (openingOf(cell) ? undefined : separatorOf(cell));
   const flag = (separator: string): string =>
     `--set-separator ${separator === '\n' ? 'newline' : shellQuote(separator)}`;
@@ -132,20 +132,33 @@ export function splitDoubts(cells: () => readonly string[]): (cell: string) => s
     if (openingOf(cell)) {
       hasPlain ??= cells().some((each) => each.trim() !== '' && !openingOf(each.trim()) && !EMPTY.test(each));
       return hasPlain && /^[[{]\p{L}[^,]*$/u.test(cell)
-        ? "is read as a list, without its brackets. To keep them, put an apostrophe (') before the cell."
+        ? new CellError(
+            'could be a list, or text in brackets',
+            `For a list, use ${flag(',')}. For text, put an apostrophe (') before the cell.`,
+          )
         : undefined;
     }
     const own = separatorOf(cell);
     if (own === undefined)
-      return /^([#@])\S+(?: +\1\S+)+$/.test(cell) ? `is read as one element. To split it, use ${flag(' ')}` : undefined;
+      return /^([#@])\S+(?: +\1\S+)+$/.test(cell)
+        ? new CellError('could be one element or several', `To split it, use ${flag(' ')}. Otherwise use ${flag(',')}`)
+        : undefined;
     used ??= new Set(cells().map(plainSeparator));
     const inside = elementsOf(cell).flatMap(({ text, isQuoted }) => (isQuoted ? [] : text));
     const other = SEPARATORS.find(
       (each) => each !== own && (used?.has(each) || inside.some((text) => text.includes(each))),
     );
     if (other !== undefined)
-      return `is split at ${quoted(own)}, but the column also has ${quoted(other)}. Choose one: ${flag(own)}, or ${flag(other)}`;
+      return new CellError(
+        `has ${quoted(own)}, but the column also has ${quoted(other)}`,
+        `Choose one: ${flag(own)}, or ${flag(other)}`,
+      );
     const isCut = inside.some((text) => text.includes('(') !== text.includes(')'));
-    return isCut ? 'is split inside brackets. If that is wrong, put the element in double quotes.' : undefined;
+    return isCut
+      ? new CellError(
+          'has a separator inside brackets',
+          `To split it there, use ${flag(own)}. Otherwise put the element in double quotes.`,
+        )
+      : undefined;
   };
 }

@@ -5,18 +5,25 @@
  * src/api/text/collection-file.ts describes the member's answers. With `--json`, their counts are printed under the
  * same names, which are public.
  */
-import { type FileColumn, type ImportCounts, STORED_SUFFIX } from '../../../src/api/text/collection-file.ts';
+import {
+  type FileColumn,
+  fileWriter,
+  type ImportCounts,
+  STORED_SUFFIX,
+} from '../../../src/api/text/collection-file.ts';
 import { usageFailure } from '../../output/failure.ts';
 import { note, printJson } from '../../output/output.ts';
 import { sourceOf } from '../../access/source.ts';
 import { counted } from '../../formats/spaces-text.ts';
+import { appSchemaOf } from '../../input/app-schema.ts';
 import { decodeFile } from '../decode.ts';
 import { openInput, readAll } from '../input.ts';
+import { newRowsOf, noteKnownRows } from '../known-rows.ts';
 import { type CheckedTable, formatOf, type LoadOptions, preview } from '../load.ts';
 import { noteKeptStocks, StockImport } from '../stocks.ts';
-import { type Cell, checkRows, count, listOf, type Row } from '../table.ts';
+import { type Cell, checkRows, count, listOf, type Row, type Table } from '../table.ts';
 import { collectionTable, rawExport } from './file.ts';
-import { type Lookup, type LookupOptions, readLookups, withIds } from './lookups.ts';
+import { type LookupOptions, readLookups, withIds } from './lookups.ts';
 import { Parents } from './parents.ts';
 import { postRows } from './requests.ts';
 import { RowUpload } from './upload.ts';
@@ -24,6 +31,7 @@ import type { ValueOptions } from './values.ts';
 
 export interface CollectionOptions extends LoadOptions, ValueOptions, LookupOptions {
   readonly skip?: number;
+  readonly schema?: string;
   readonly empty?: 'keep' | 'clear';
 }
 
@@ -37,13 +45,32 @@ export async function importCollection(file: string, name: string, options: Coll
   const bytes = await readAll(await openInput(file, options.encoding));
   await using source = await sourceOf(options);
   const { columns = [] } = await postRows(source, name, [], { isDryRun: true });
-  const table = readRows(file, bytes, name, columns, await readLookups(source, columns, options), options);
-  const { detected, encoding, warnings, rowCount } = table;
+  const app = options.schema === undefined ? undefined : await appSchemaOf(options.schema, name, options.space);
+  const lookups = await readLookups(source, columns, options);
+  const whole = readRows(file, bytes, name, columns, options);
+  // Known rows go first: the parent that one of them names may have been renamed since.
+  const newRows = await newRowsOf(source, whole, `${name}/`, options);
+  const named = withIds({ ...whole, rows: newRows.rows }, lookups, options);
+  const rows: Table['rows'] = function* () {
+    for (const row of named()) yield app?.withStoredForms(row) ?? row;
+  };
+  const table = { ...whole, rows };
+  const { detected, encoding, rowCount } = table;
+  const given = new Set(detected.columns?.map((column) => column.name));
+  const warnings = [
+    ...table.warnings,
+    ...codeWarnings(
+      columns.filter((column) => !app?.converts(column)),
+      given,
+    ),
+  ];
   if (!json) for (const warning of warnings) note(warning);
   const stocks = new StockImport(options);
   const upload = new RowUpload(source, name, table, new Parents(table, columns), { empty: options.empty, stocks });
   const expected = await upload.check(options.lookup === undefined ? columns : []);
-  const counts = options.dryRun ? expected : await upload.write();
+  const sent = options.dryRun ? expected : await upload.write();
+  if (!options.dryRun) await newRows.record();
+  const counts = { ...sent, unchanged: sent.unchanged + newRows.leftOutCount, ...newRows.counts };
   const summary = {
     file,
     collection: name,
@@ -56,6 +83,7 @@ export async function importCollection(file: string, name: string, options: Coll
   };
   if (!json && !options.dryRun) stocks.report();
   else if (!json && !options.stocktake) noteKeptStocks(counts.keptStocks);
+  if (!json) noteKnownRows(newRows);
   if (!json) noteCounts(rowCount, counts);
   const clearedIn = (row: Row): string[] => (options.empty === 'clear' ? clearedFields(row, columns) : []);
   if (options.dryRun) await preview(table, summary, { ...options, prefix: `${name}/` }, clearedIn);
@@ -78,7 +106,6 @@ function readRows(
   bytes: Buffer,
   name: string,
   columns: readonly FileColumn[],
-  lookups: readonly Lookup[],
   options: ValueOptions,
 ): CheckedTable {
   const { text, encoding } = decodeFile(bytes, options.encoding);
@@ -87,13 +114,20 @@ function readRows(
     text,
     options.format ?? (text === '' ? 'jsonl' : formatOf(file, text)),
     columns,
-    options,
+    hasExportHeader(bytes, columns) ? { ...options, isExport: true } : options,
   );
-  const rows = withIds(table, lookups, options);
-  const checked = checkRows({ ...table, rows }, `${name}/`);
-  const given = new Set(table.detected.columns?.map((column) => column.name));
-  const warnings = [...(table.warnings ?? []), ...codeWarnings(columns, given)];
-  return { ...table, rows, ...checked, encoding, warnings };
+  const checked = checkRows(table, `${name}/`);
+  return { ...table, ...checked, encoding, warnings: table.warnings ?? [] };
+}
+
+/** Whether a file starts exactly as a CSV export does, with one or both columns of each field. */
+function hasExportHeader(bytes: Buffer, columns: readonly FileColumn[]): boolean {
+  const header = bytes.toString('utf8', 0, bytes.indexOf('\n') + 1);
+  const names = new Set(header.trim().split(','));
+  const present = columns.filter(({ name }) => names.has(name));
+  const fieldCount = (some: readonly FileColumn[]): number =>
+    new Set(some.map(({ name }) => name.replace(STORED_SUFFIX, ''))).size;
+  return fieldCount(present) === fieldCount(columns) && header === fileWriter('csv', present).start;
 }
 
 const WITHOUT_CODE = {

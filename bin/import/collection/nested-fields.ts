@@ -8,8 +8,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { Located } from '../json-text.ts';
 import { isObject } from '../json.ts';
-import { flagsFor, quoted, refusal, type TableOptions } from '../table.ts';
-import { isListed } from './values.ts';
+import { flagsFor, isListed, quoted, refusal, type TableOptions } from '../table.ts';
 
 /** Throws if a column to import has one value inside `fields`, and another outside. */
 export function withFieldsLifted(

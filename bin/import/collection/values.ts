@@ -5,12 +5,20 @@
  * and `true`. `007` or `2027-02-01` could then be either, and is refused.
  */
 import { fromJson, parseJson } from '../../../src/api/client/index.ts';
-import { type FileColumn, looksNumeric, markedText, VALUE_TAG } from '../../../src/api/text/collection-file.ts';
+import {
+  type FileColumn,
+  isDateText,
+  looksNumeric,
+  markedText,
+  NULL_CELL,
+  takesDatesAsText,
+  VALUE_TAG,
+} from '../../../src/api/text/collection-file.ts';
 import type { Value } from '../../../src/index.ts';
 import { shellQuote } from '../../formats/format.ts';
 import { checkNotRounded, THOUSANDS } from '../column-types.ts';
 import { numberReader } from '../numbers.ts';
-import { CellError, type TableOptions } from '../table.ts';
+import { CellError, isListed, type TableOptions } from '../table.ts';
 import { type DateOptions, dateReader, isSerialDate, serialDateText } from './dates.ts';
 import { elementsOf } from './list-cell.ts';
 
@@ -27,9 +35,6 @@ export interface Cells {
   readonly mayGroup: boolean;
 }
 
-export const isListed = (names: readonly string[] | undefined, header: string): boolean =>
-  names?.some((name) => name.toLowerCase() === header.toLowerCase()) === true;
-
 /** Spreadsheets save booleans in their own language. */
 const TRUE =
   /^(?:true|t|yes|y|1|x|checked|[✓✔☑✅]\ufe0f?|ja|oui|s[íi]|wahr|vrai|verdadero|verdadeiro|vero|waar|prawda|sant)$/i;
@@ -45,10 +50,13 @@ export class ValueReader {
   /** A flag has named the kind, so the user has looked at the column. */
   readonly #isChosen: boolean;
   readonly #mayGroup: boolean;
+  readonly #hasPlainDates: boolean;
   readonly #readNumber: (cell: string) => number;
   readonly #readDate: (cell: string) => Date;
 
-  constructor({ type, kinds, isUntyped }: FileColumn, source: Cells, options: ValueOptions) {
+  constructor(column: FileColumn, source: Cells, options: ValueOptions) {
+    const { type, kinds, isUntyped } = column;
+    this.#hasPlainDates = takesDatesAsText(column);
     const flags = { string: options.text, number: options.number, date: options.date };
     const chosen = Object.entries(flags).find(([, names]) => isListed(names, source.header))?.[0];
     this.#source = source;
@@ -70,9 +78,10 @@ export class ValueReader {
 
   /** JSON has no dates, and programs write ids as numbers and prices as text. */
   fromJson(json: unknown): Value | undefined {
+    if (this.#isUntyped && Object.hasOwn(Object(json) as object, VALUE_TAG)) return untagged(json);
     const value = decoded(json);
     if (this.#isSet && typeof value === 'string') return this.fromCsv(value);
-    if (this.#isUntyped) return value;
+    if (this.#isUntyped) return this.#hasPlainDates && isDateText(value) ? this.#converted(value) : value;
     if (this.#isSet) return Array.isArray(value) ? value.map((element) => this.#converted(element)) : value;
     return value === '' && !this.#kinds.has('string') ? undefined : this.#converted(value);
   }
@@ -102,8 +111,8 @@ export class ValueReader {
     if (marked !== undefined) return marked;
     if (!this.#isChosen && cell.includes('E')) checkNotRounded(cell, this.#source.header, this.#kinds.has('number'));
     const takesText = this.#kinds.has('string');
-    if (this.#isUntyped && cell.startsWith(`{"${VALUE_TAG}":`))
-      return decoded((parsed(cell) as Record<string, unknown>)[VALUE_TAG]);
+    if (cell === NULL_CELL && !takesText && this.#kinds.has('null')) return null;
+    if (this.#isUntyped && cell.startsWith(`{"${VALUE_TAG}":`)) return untagged(parsed(cell));
     if (takesText && this.#kinds.size === 1) return cell;
     if (this.#kinds.has('boolean') && this.#kinds.size === 1 && /^[01]$/.test(cell)) return cell === '1';
     const literal = this.#literal(cell);
@@ -179,6 +188,8 @@ function parsed(cell: string): unknown {
     throw new CellError('is not valid JSON', error instanceof SyntaxError ? advice : (error as Error).message);
   }
 }
+
+const untagged = (json: unknown): Value => decoded((json as Record<string, unknown>)[VALUE_TAG]);
 
 function decoded(json: unknown): Value {
   try {

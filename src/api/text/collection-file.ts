@@ -2,10 +2,10 @@
  * The files of `export --collection`, and what a member and the commands tell each other about them.
  *
  *     id,title,zip,due,tags
- *     a,'=1+1,'01234,2027-02-01,"[""red""]"
+ *     a,'=1+1,01234,2027-02-01,"[""red""]"
  *
- * Nothing marks such a file as an export, so import reads it like any other. It removes an apostrophe only where an
- * export would have put one. `'s-Hertogenbosch` in somebody's own file therefore keeps its apostrophe.
+ * The schema has the types, so cells are plain wherever it tells how to read them, and pandas and R get the app's values.
+ * Import removes an apostrophe only where some export would have put one. `'s-Hertogenbosch` in somebody's own file therefore keeps it.
  *
  * Users keep these files, so import must go on reading what earlier releases wrote, including `STORED_SUFFIX` and
  * `VALUE_TAG`. `FileColumn`, `RowReport`, `ImportAnswer` and `ExportEnd` are JSON of the HTTP API, so their fields are
@@ -33,6 +33,8 @@ export interface FileColumn {
   readonly isUntyped?: true;
   /** The default is '', so an empty cell can stand for the empty string. */
   readonly isBlankByDefault?: true;
+  /** In an export: every date is a midnight in UTC. Other programs expect one format in a column. */
+  readonly hasOnlyDays?: true;
   /** `self` and `tree` refer to the same collection. `tree` cascades, so it may have no cycle. */
   readonly reference?: 'other' | 'self' | 'tree';
   /** The collection that a reference leads to, with its prefix. */
@@ -72,6 +74,15 @@ export interface ImportAnswer extends ImportCounts {
   readonly reports?: readonly RowReport[];
 }
 
+/** The answer of `POST /v1/import/known`. */
+export interface KnownRows {
+  readonly stored: string[];
+  readonly deleted: string[];
+}
+
+/** The key of the set with the ids that `import --make-ids` has written under a prefix. It is stored, so it must not change. */
+export const importedKeyOf = (prefix: string): string => `~imported:${prefix}`;
+
 /** The last line of a collection's export without a format. */
 export interface ExportEnd {
   end: number;
@@ -87,6 +98,8 @@ export interface ExportEnd {
 /** A row in tagged JSON, in which a name that starts with `$` has a second one. */
 export type JsonRow = Readonly<Record<string, unknown>>;
 
+export const jsonName = (name: string): string => (name.startsWith('$') ? `$${name}` : name);
+
 export interface FileWriter {
   readonly start: string;
   readonly row: (row: JsonRow, isFirst: boolean) => string;
@@ -94,16 +107,21 @@ export interface FileWriter {
 }
 
 export function fileWriter(format: FileFormat, columns: readonly FileColumn[]): FileWriter {
-  if (format === 'jsonl') return { start: '', row: (row) => `${rowText(row)}\n`, end: '' };
+  const keys = columns.map(({ name }) => jsonName(name));
+  const textOf = (row: JsonRow): string => {
+    const plain = { ...row };
+    for (const [at, key] of keys.entries()) if (Object.hasOwn(row, key)) plain[key] = plainJson(columns[at]!, row[key]);
+    return rowText(plain);
+  };
+  if (format === 'jsonl') return { start: '', row: (row) => `${textOf(row)}\n`, end: '' };
   if (format === 'json')
-    return { start: '[', row: (row, isFirst) => `${isFirst ? '' : ','}\n${rowText(row)}`, end: '\n]\n' };
-  const keys = columns.map(({ name }) => (name.startsWith('$') ? `$${name}` : name));
+    return { start: '[', row: (row, isFirst) => `${isFirst ? '' : ','}\n${textOf(row)}`, end: '\n]\n' };
   const cellsOf = (row: JsonRow): string[] =>
     keys.map((key, at) => (Object.hasOwn(row, key) ? valueCell(columns[at]!, row[key]) : ''));
   return {
     // Excel needs the byte order mark to recognise UTF-8.
     start: `\ufeff${csvLine(['id', ...columns.map(({ name }) => textCell(name))])}`,
-    row: (row) => csvLine([textCell(row['id'] as string), ...cellsOf(row)]),
+    row: (row) => csvLine([plainCell(row['id'] as string), ...cellsOf(row)]),
     end: '',
   };
 }
@@ -128,12 +146,58 @@ function needsTag(kinds: FileColumn['kinds'], json: unknown): boolean {
   return typeof json === 'string' && kinds.length > 0;
 }
 
-function valueCell({ type, kinds, isUntyped, isBlankByDefault }: FileColumn, json: unknown): string {
+/** Whether text in this column can only be meant as a date. */
+export const takesDatesAsText = ({ kinds, isUntyped, type }: FileColumn): boolean =>
+  kinds.includes('date') && !kinds.includes('string') && !(isUntyped && type === 'set');
+
+/** Removes the tag of a date or a bigint, where the column's kinds tell import to restore it. */
+function untagged(column: FileColumn, json: unknown): unknown {
+  if (column.type === 'set' && Array.isArray(json))
+    return json.map((each) => untagged({ ...column, type: column.isUntyped ? 'set' : 'register' }, each));
+  const { $date, $bigint } = Object(json) as { $date?: string; $bigint?: string };
+  if ($date !== undefined && /^\d/.test($date) && takesDatesAsText(column)) return $date;
+  const isBigint = !column.isUntyped && column.kinds.every((kind) => kind === 'bigint' || kind === 'null');
+  return isBigint && Number.isSafeInteger(Number($bigint)) ? Number($bigint) : json;
+}
+
+/** In JSON, a `field()` whose default is a date reads such text as a date. */
+export const isDateText = (json: unknown): boolean => typeof json === 'string' && /^\d{4}-\d\d-\d\d(?:T|$)/.test(json);
+
+function plainJson(column: FileColumn, json: unknown): unknown {
+  const isMistakable = column.isUntyped && takesDatesAsText(column) && isDateText(json);
+  return isMistakable ? { [VALUE_TAG]: json } : untagged(column, json);
+}
+
+/** Null, in a column without text. Both pandas and R read it as a missing value. */
+export const NULL_CELL = 'NA';
+
+function valueCell(column: FileColumn, json: unknown): string {
+  const { type, kinds, isUntyped, isBlankByDefault, hasOnlyDays } = column;
   if (isUntyped && type !== 'set' && needsTag(kinds, json)) return cellOf({ [VALUE_TAG]: json });
-  if (typeof json === 'string') return json === '' && isBlankByDefault ? '' : textCell(json);
-  const { $date } = Object(json) as { $date?: string };
-  const isPlainDate = $date !== undefined && /^\d/.test($date) && kinds.includes('date') && !kinds.includes('string');
-  return isPlainDate ? $date.replace('T00:00:00.000Z', '') : cellOf(json);
+  if (json === null && kinds.includes('null') && !kinds.includes('string')) return NULL_CELL;
+  // R reads `true` as text.
+  if (typeof json === 'boolean') return json ? 'TRUE' : 'FALSE';
+  if (json === '' && isBlankByDefault) return '';
+  if (typeof json === 'string') {
+    const isOnlyText =
+      kinds.includes('string') && kinds.every((kind) => kind === 'string' || (kind === 'null' && !isUntyped));
+    return isOnlyText ? plainCell(json) : textCell(json);
+  }
+  const plain = untagged(column, json);
+  if (typeof plain !== 'string') return cellOf(plain);
+  return hasOnlyDays ? plain.replace('T00:00:00.000Z', '') : plain;
+}
+
+/**
+ * Text that needs its mark even in a column of text: a formula, which a signed number is not, and what import would trim,
+ * decode or refuse.
+ */
+const UNSAFE_TEXT = /^(?:$|\s|"[\s"]*[+-]|[\s"]*[=@＝＋－＠]|[+-](?!\d+(?:[.,]\d+)?$)|null$|\{"\$|[\d.,]+E\+\d+$)|\s$/;
+
+/** For a column that has only text. */
+function plainCell(text: string): string {
+  const cell = textCell(text);
+  return cell[0] === "'" && !UNSAFE_TEXT.test(text) && markedText(text) === undefined ? text : cell;
 }
 
 /** Whether a spreadsheet may take the text for a number, an amount, a date or a time. */

@@ -4,6 +4,7 @@ import { describe, expect, test } from 'vitest';
 import { z } from 'zod';
 import { collectionTable } from '../../../bin/import/collection/file.ts';
 import type { ValueOptions } from '../../../bin/import/collection/values.ts';
+import type { Failure } from '../../../bin/output/failure.ts';
 import { toJson } from '../../../src/api/client/index.ts';
 import { allColumns } from '../../../src/api/http/data/collection-files/columns.ts';
 import { FILE_FORMATS, fileWriter, type JsonRow } from '../../../src/api/text/collection-file.ts';
@@ -57,10 +58,17 @@ test.each<[string, string, unknown, ValueOptions?]>([
   ['since', '46095', new Date('2026-03-14'), { date: ['since'] }],
   ['dueDate', '46095,3958333333', new Date('2026-03-14T08:30Z'), { date: ['dueDate'], timeZone: 'Europe/Berlin' }],
   ['dueDate', '20270201', new Date('2027-02-01')],
-  ['dueDate', '01.02.27', new Date('2027-02-01'), { dateOrder: 'dmy' }],
-  ['dueDate', '2/1/99', new Date('1999-02-01'), { dateOrder: 'mdy' }],
+  ['dueDate', '01.02.27', new Date('2027-02-01'), { dateOrder: 'dmy', yearsFrom: 2_000 }],
+  ['dueDate', '14.03.55', new Date('1955-03-14'), { dateOrder: 'dmy', yearsFrom: 1_930 }],
+  ['dueDate', '27/02/01', new Date('2027-02-01'), { dateOrder: 'ymd', yearsFrom: 1_930 }],
+  ['dueDate', '2/1/99', new Date('1999-02-01'), { dateOrder: 'mdy', yearsFrom: 1_999 }],
   ['dueDate', '01 Feb 2027', new Date('2027-02-01')],
-  ['dueDate', '01/Feb/27 9:30 PM', new Date('2027-02-01T21:30Z'), { dateOrder: 'dmy', timeZone: 'UTC' }],
+  [
+    'dueDate',
+    '01/Feb/27 9:30 PM',
+    new Date('2027-02-01T21:30Z'),
+    { dateOrder: 'dmy', yearsFrom: 2_000, timeZone: 'UTC' },
+  ],
   ['dueDate', 'February 1, 2027 9:30 AM (GMT+5:30)', new Date('2027-02-01T04:00Z')],
   ['dueDate', 'Sept. 1, 2027 9:30 (GMT-8)', new Date('2027-09-01T17:30Z')],
   ['due_date', '2/13/2027', new Date('2027-02-13')],
@@ -73,6 +81,7 @@ test.each<[string, string, string, ValueOptions?]>([
   ['price', '1.234', 'has either a decimal or a thousands'],
   ['text', '4,00638E+12', 'looks like a long number'],
   ['any', '007', 'could be text, a number or a date'],
+  ['sizes', '1,5', 'could be one number or two'],
   ['paid', 'open', 'is neither true nor false'],
   ['cost', '5 kg', 'is not a plain number'],
   ['parts', '[red', 'is not valid JSON'],
@@ -84,7 +93,8 @@ test.each<[string, string, string, ValueOptions?]>([
   ['dueDate', 'May 1, 2027 → May 3, 2027', 'is not a date'],
   ['dueDate', '01/Feb/27', 'has a year of only two digits'],
   ['dueDate', '46095.5', 'has no time zone', { date: ['dueDate'] }],
-  ['dueDate', '1.2.27', 'has a year of only two digits'],
+  ['dueDate', '1.2.27', 'has a year of only two digits', { yearsFrom: 2_000 }],
+  ['dueDate', '14.03.55', 'has a year of only two digits', { dateOrder: 'dmy' }],
   ['dueDate', '2027-02-01 09:30', 'has no time zone'],
   ['dueDate', '2027-10-31 02:30', 'is skipped or repeated', { timeZone: 'Europe/Berlin' }],
 ])('the column %s refuses %s', (header, cell, problem, options) => {
@@ -97,18 +107,27 @@ function warningsOf(text: string, options: ValueOptions = {}, format = 'csv'): r
   return table.warnings;
 }
 
+function refusalOf(text: string): string {
+  try {
+    return `accepted ${read(text).length}`;
+  } catch (error) {
+    return `${(error as Failure).message} ${(error as Failure).hint}`;
+  }
+}
+
 test.each([
-  ['since', '46095', 'import the file with --date since'],
-  ['since', 'TRUE', "is stored as true or false, but the field's default is a date"],
-  ['paid', '-1', 'is stored as a number'],
-  ['cost', 'true', 'is stored as true or false'],
+  ['since', '46095', 'use --date since'],
+  ['since', 'TRUE', "is true or false, but the field's default is a date"],
+  ['paid', '-1', 'is a number'],
+  ['cost', 'true', 'is true or false'],
   ['big', '12', 'default is a bigint'],
   ['parts', 'red, blue', 'default is an array'],
   ['text', '#N/A', 'looks like an error'],
   ['tags', '\\N', 'a missing value'],
-  ['sizes', '1,5', 'is read as two numbers'],
-])('the column %s warns of %s', (header, cell, warning) => {
-  expect(warningsOf(`id;${header}\na;${cell}\n`)).toEqual([expect.stringContaining(warning)]);
+])('the column %s refuses the doubtful %s, except in an export', (header, cell, problem) => {
+  const file = `id;${header}\na;${cell}\n`;
+  expect(refusalOf(file)).toContain(problem);
+  expect(warningsOf(file, { isExport: true })).toEqual([expect.stringContaining(problem)]);
 });
 
 describe('a list in a cell', () => {
@@ -169,15 +188,15 @@ describe('a list in a cell', () => {
     [['a|b, c'], ',', ',', ['a|b', 'c']],
     [['a, b', 'c\nd'], 'newline', 'newline', ['a, b']],
     [['#red #blue'], "' '", ' ', ['#red', '#blue']],
-  ])('%j gets a warning, whose flag decides', (cells, printed, setSeparator, tags) => {
+  ])('%j is refused, and the flag decides', (cells, printed, setSeparator, tags) => {
     const file = fileOf('tags', ...cells);
-    expect(warningsOf(file)).toEqual([expect.stringContaining(`--set-separator ${printed}`)]);
+    expect(refusalOf(file)).toContain(`--set-separator ${printed}`);
     expect(warningsOf(file, { setSeparator })).toEqual([]);
     expect(read(file, { setSeparator })[0]).toEqual({ id: 'r0', tags });
   });
 
   test('brackets among plain cells may belong to the text', () => {
-    expect(warningsOf(fileOf('tags', '[WIP]', 'red'))).toEqual([expect.stringContaining('without its brackets')]);
+    expect(refusalOf(fileOf('tags', '[WIP]', 'red'))).toContain('text in brackets');
     expect(warningsOf(fileOf('tags', '{red}', '', '{}'))).toEqual([]);
   });
 
@@ -197,8 +216,7 @@ describe('a list in a cell', () => {
   });
 });
 
-test('a column has one warning, and none if its cells fit or a flag has named their kind', () => {
-  expect(warningsOf('id,since\na,2026-03-14\nb,46095\nc,46096\n')).toEqual([expect.stringMatching(/^Line 3.*\(2 /)]);
+test('a column has no warning if its cells fit or a flag has named their kind', () => {
   expect(warningsOf('id,since,paid,cost,any,text\na,2026-03-14,1,9.5,46095,#1\n')).toEqual([]);
   expect(warningsOf('id,since,text\na,46095,NULL\n', { number: ['since'], text: ['text'] })).toEqual([]);
   const json = '{"id":1,"since":"2026-03-14"}\n{"id":2,"since":46095.5}';
@@ -252,12 +270,12 @@ test('JSON may have numbers as text, and text as numbers', () => {
 });
 
 test.each(FILE_FORMATS)('an export as %s is read as the same rows', (format) => {
-  const pieces = [...Array.from('=-$\t\r\n \u00a0\'",;|[{\\.07é'), 'TRUE', 'null', '2027-02-01', '4E+12'];
+  const pieces = [...Array.from('=-$\t\r\n \u00a0\'",;|[{\\.07é'), 'TRUE', 'null', '2027-02-01', '4E+12', 'NA', '+'];
   const text = fc.string({ unit: fc.constantFrom(...pieces), maxLength: 3 });
   const number = fc.oneof(fc.double(), fc.constantFrom(1.234, 1e20)).map((each) => each + 0);
   const date = fc.date({ noInvalidDate: true });
   const any = fc.oneof(text, number, date, fc.boolean(), fc.bigInt(), fc.record({ $a: fc.array(fc.option(number)) }));
-  const untyped = { any, $label: any, paid: fc.oneof(any, fc.constantFrom('no', 1)), cost: any };
+  const untyped = { any, $label: any, paid: fc.oneof(any, fc.constantFrom('no', 1)), cost: any, since: any };
   const fields = { text: fc.option(text), dueDate: date, price: number, tags: fc.array(text), ...untyped };
   const row = fc.record({ id: text.filter((id) => id.trim() !== ''), ...fields }, { requiredKeys: ['id'] });
   const writer = fileWriter(format, COLUMNS);
@@ -265,10 +283,35 @@ test.each(FILE_FORMATS)('an export as %s is read as the same rows', (format) => 
     fc.property(fc.array(row, { maxLength: 6 }), (rows) => {
       const lines = rows.map((each, at) => writer.row(toJson(each as Value) as JsonRow, at === 0));
       const decoded = (writer.start + lines.join('') + writer.end).replace(/^\ufeff|\r/g, '');
-      expect(read(decoded, {}, format)).toEqual(rows);
+      expect(read(decoded, { isExport: format === 'csv' }, format)).toEqual(rows);
     }),
     { seed: 1, numRuns: 60 },
   );
+});
+
+test('an export has plain values and no formula, and one of 0.6.0 gives the same rows', () => {
+  const columns = COLUMNS.filter(({ name }) => ['text', 'dueDate', 'since'].includes(name));
+  const day = new Date('2027-02-01');
+  const rows = ['007', '-4.50', '2027-02-01', '=1+1', '-1+A1', '@a'].map((text, at) => ({
+    id: `${at}`,
+    text,
+    dueDate: day,
+    since: day,
+  }));
+  const lines = (format: 'csv' | 'jsonl'): string[] =>
+    rows.map((row) => fileWriter(format, columns).row(toJson(row) as JsonRow, false));
+  expect(lines('csv').map((line) => line.split(',', 2).join())).toEqual([
+    '0,007',
+    '1,-4.50',
+    '2,2027-02-01',
+    "3,'=1+1",
+    "4,'-1+A1",
+    "5,'@a",
+  ]);
+  expect(JSON.parse(lines('jsonl')[0]!)).toEqual({ ...rows[0], dueDate: day.toJSON(), since: day.toJSON() });
+  const earlier = rows.map(({ id, text }) => `'${id},'${text},2027-02-01,2027-02-01\n`);
+  expect(read(`id,text,dueDate,since\n${earlier.join('')}`)).toEqual(rows);
+  expect(read(JSON.stringify(toJson(rows)), {}, 'json')).toEqual(rows);
 });
 
 test('--only chooses a few columns, whatever the others are called', () => {

@@ -86,6 +86,7 @@ describe('--make-ids', () => {
     ['No,Payee\n1,a\n2,b\n3,c\n', /"No" numbers the rows.*add --key Payee$/, { key: 'Payee' }],
     [`${HEADER}${TEA}31.01.2027,Closing balance,9\n`, /Line 3 .* balance.*--totals skip/, { totals: 'skip' }],
     [`${HEADER}${TEA}Page 1 of 1\n`, /Line 3 has 1 cell.*--last-line 2/, { lastLine: 2 }],
+    [`${HEADER}${TEA}Errors excepted,,\n`, /a row or a footer.*--last-line 2/, { lastRow: 'keep' }],
     [`${HEADER}${TEA}${HEADER}${TEA}`, /Line 3 repeats the header/],
     [`Account,Current\n${HEADER}${TEA}`, /Line 2 has 3 cells.*--header-line 2/, { headerLine: 2 }],
   ])('refuses %j', (content, message, settling) => {
@@ -98,10 +99,13 @@ describe('--make-ids', () => {
     expect(idsOf(HEADER + rows, { totals: 'skip' })).toHaveLength(3);
   });
 
-  test('warns of a note below the table, but not of a row with only a name', () => {
-    const warningsOf = (content: string) => tableOf(content, { makeIds: true }).warnings.join();
-    expect(warningsOf(`${HEADER}${TEA}Errors excepted,,\n`)).toContain('--last-line 2');
-    expect(warningsOf('Name,Due,Done\nBuy tea,2027-02-01,no\nCall Ann,,\n')).toBe('');
+  test('takes a row with only a name for no footer', () => {
+    expect(idsOf('Name,Due,Done\nBuy tea,2027-02-01,no\nCall Ann,,\n')).toHaveLength(2);
+  });
+
+  test('gives the same id whether a cell is read as missing or as text', () => {
+    const file = `${HEADER}04.01.2027,NULL,-4.50\n`;
+    expect(idsOf(file, { missing: ['NULL'] })).toEqual(idsOf(file, { text: ['Payee'] }));
   });
 });
 

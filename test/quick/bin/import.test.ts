@@ -123,12 +123,24 @@ describe('CSV', () => {
     expect(tableOf(`id,n\na,${cell}\n`).warnings).toEqual([expect.stringMatching(/"n" is text.*use --number n/)]);
   });
 
-  test('with tabs and no other evidence, 1.234 is a fraction and is reported', () => {
-    const text = 'id\tn\na\t567\nb\t1.234\n';
-    expect(read(text)['b']).toEqual({ id: 'b', n: 1.234 });
-    expect(tableOf(text).warnings).toEqual([expect.stringMatching(/"n" is read with a decimal point.*line 3/)]);
-    expect(tableOf(text, { number: ['n'] }).warnings).toEqual([]);
-    expect(tableOf(text.replaceAll('\t', ',')).warnings).toEqual([]);
+  test.each(['id\tn\na\t567\nb\t1.234\n', 'id,n,day\na,567,04.01.2027\nb,1.234,\n'])(
+    '1.234 needs --decimal in %j',
+    (text) => {
+      for (const options of [{}, { number: ['n'] }]) expect(refusalOf(text, options)).toMatch(/Line 3.*--decimal/);
+      expect(read(text, { decimal: 'point' })['b']).toEqual({ id: 'b', n: 1.234 });
+      expect(read(text, { decimal: 'comma' })['b']).toEqual({ id: 'b', n: 1_234 });
+    },
+  );
+
+  test('a file that is cut off anywhere in its last line is refused', () => {
+    const text = 'id,name,n\na,x,1\nb,"y, z",-900.25\n';
+    for (let end = text.indexOf('b,') + 1; end < text.length; end++)
+      expect(refusalOf(text.slice(0, end))).toMatch(/line 3/i);
+    for (const whole of ['id,n\n"a","1"', 'id,ok\na,TRUE', 'id,n\na,1\n,']) expect(refusalOf(whole)).toBe('accepted');
+  });
+
+  test('--missing empties a cell, and its column keeps its type', () => {
+    expect(read('id,n\na,1\nb,NULL\n', { missing: ['NULL'] })).toEqual({ a: { id: 'a', n: 1 }, b: { id: 'b' } });
   });
 
   test('--decimal reads grouped digits, and refuses a number in the other style', () => {
@@ -201,11 +213,12 @@ describe('CSV', () => {
     expect(Object.keys(read(text, { headerLine, key: 'supplier' }))).toEqual(['acme']);
   });
 
-  test('below a table of words, a second one is refused if it has other data, and else reported', () => {
+  test('below a table of words, a second one is refused, and --last-line says that there is none', () => {
     const first = 'id,name\nann,Ann\nbob,Bob\n\n';
     for (const second of ['city,size\nRome,3\n', 'id,city\nx,Rome\n'])
       expect(refusalOf(first + second)).toContain('Line 5 looks like the header');
-    expect(tableOf(`${first}city,country\nRome,Italy\n`).warnings).toEqual([expect.stringContaining('second table')]);
+    expect(refusalOf(`${first}city,country\nRome,Italy\n`)).toMatch(/second table.*--last-line 6$/);
+    expect(tableOf(`${first}cem,Cem\n`, { lastLine: 5 }).rowCount).toBe(3);
   });
 
   test.each(['id,n\na,1\nb,2\n\nc,3\n', 'id,n\na,1\nb,2\n\nc,n/a\n', 'id,n\n\na,1\n\nb,2\n\nc,many\n'])(
@@ -221,6 +234,9 @@ describe('CSV', () => {
     ['id,a\n1,"x\ny"\n\n1,z\n', /Line 5 repeats the key "1" of line 2.*--key/, { key: 'a' }],
     ['id,a\n,x\n', /Line 2 has no value in the key column.*--key/, { key: 'a' }],
     ['sku,a\n1,x\n', /Line 1: no column is called.*--key sku/, { key: 'sku' }],
+    ['id,a\n1,-90', /"-90", may be truncated.*--allow-open-end/, { allowOpenEnd: true }],
+    ['~key,a\nk,-90', /may be truncated/, { lastRow: 'skip' }],
+    ['id,a\n1,#N/A\n', /missing value.*--missing .*--text a/, { text: ['a'] }],
     ['id,key\n1,x\n', /both "id" and "key"/, { key: 'key' }],
     ['id,a,b\n1,x\n', /Line 2 has 2 cells.*--allow-short-rows/, { allowShortRows: true }],
     ['id,a;id\n1,2;3\n', /Line 1: both "," and ";".*--delimiter/, { delimiter: ';' }],
@@ -280,7 +296,7 @@ describe('files of a business', () => {
     const csv = `id;ean\na;${cell}\n`;
     expect(refusalOf(csv, { key: 'ean' })).toMatch(/Line 2: .* "ean" .* rounded.*--text ean/);
     expect(refusalOf(csv, { key: 'ean', text: ['ean'] })).toBe('accepted');
-    expect(tableOf(csv).warnings).toEqual([expect.stringContaining('rounded')]);
+    expect(refusalOf(csv)).toContain('rounded');
   });
 
   const pricesFile = (cells: readonly string[]): string =>

@@ -6,6 +6,7 @@ import { endsLoser, type ExportedItem } from '../../../core/replica/data/exporte
 import { FILE_FORMATS } from '../../text/collection-file.ts';
 import { decodeItems, IMPORT_ITEMS } from '../data/import-body.ts';
 import { catalogForWrites } from '../data/catalog.ts';
+import { knownRows } from '../data/known-rows.ts';
 import { cellsOf, importPlainRows } from '../data/rows/import.ts';
 import { importingStocks, STOCK_IMPORT_ANSWER, STOCK_IMPORT_BODY } from '../data/stock-import.ts';
 import { SHORTAGE_CODES } from '../data/stocks.ts';
@@ -162,6 +163,20 @@ export const MAINTENANCE_ROUTES: readonly Route[] = [
       'ValueTooLarge',
     ],
     handle: importItems,
+  },
+  {
+    method: 'POST',
+    path: '/v1/import/known',
+    /**
+     * [`import --make-ids`](docs/inspect/IMPORT.md#rows-without-ids) leaves out these rows. The key of a row is `prefix` and
+     * its id. An id is `deleted` if its row is in the trash, or if it has no row and is in the set `~imported:PREFIX`.
+     */
+    summary: 'Find the ids whose rows are stored, or were deleted after an import',
+    needs: 'admin',
+    body: object({ prefix: TEXT, ids: list(TEXT, { maxItems: 1_000 }) }),
+    answer: json(object({ stored: list(TEXT), deleted: list(TEXT) })),
+    codes: ['PathTooLong', 'RecordDamaged'],
+    handle: knownRows,
   },
   {
     method: 'POST',

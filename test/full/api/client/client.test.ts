@@ -671,6 +671,7 @@ describe('the routes', () => {
     'POST /v1/cluster-key/replace': (c) => c.request('POST', '/v1/cluster-key/replace', { body: {} }),
     'POST /v1/cluster-key/reveal': (c) => c.request('POST', '/v1/cluster-key/reveal', { body: {} }),
     'POST /v1/token-exchange': (c) => c.request('POST', '/v1/token-exchange', { body: {} }),
+    'POST /v1/import/known': (c) => c.request('POST', '/v1/import/known', { body: { prefix: 'a/', ids: [] } }),
     'POST /v1/collection/import': (c) =>
       c.request('POST', '/v1/collection/import', { body: { collection: 'a', rows: [] } }),
     'GET /v1/export': (c) => c.export('a'),

@@ -298,6 +298,8 @@ const CHECKED_ELSEWHERE = new Set<string>([
   'POST /v1/invitations/revoke',
   // test/full/e2e/cli/collection-files.test.ts
   'POST /v1/collection/import',
+  // test/full/e2e/cli/import-other-tools.test.ts
+  'POST /v1/import/known',
   // test/full/runtime/leaves/oidc.test.ts
   'POST /v1/sign-in',
   // test/full/api/http/operator.test.ts

@@ -70,6 +70,7 @@ const REQUESTS: readonly (readonly [request: string, status: number, body?: obje
   ['GET /freshness', 200],
   ['GET /rights', 200],
   ['GET /schema', 200],
+  ['POST /import/known', 200, { prefix: 'notes/', ids: ['a'] }],
   ['POST /collection/import', 200, { collection: 'notes', rows: [{ id: 'a', values: {} }], isDryRun: true }],
   ['POST /collection/import', 404, { collection: 'none', rows: [] }],
   ['GET /export', 200],

@@ -1,4 +1,5 @@
 /** `hearsay import --collection` and `export --collection`, compared with what the app's own collections show. */
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test, vi } from 'vitest';
 import { z } from 'zod';
@@ -184,7 +185,7 @@ test('an export has the rows that the app shows, also from a backup and a direct
   expect(csv.out).toContain(
     'id,title,code,finished,due,made,cents,cents (stored),hours,epic,after,tags,votes,left\r\n',
   );
-  expect(csv.out).toContain("'2,'007,ab,true,2027-01-15,");
+  expect(csv.out).toContain('\n2,007,ab,TRUE,2027-01-15,');
   await expectRestored(csv.out);
   expect((await from.load(csv.out)).err).toContain('4 unchanged');
   expect((await from.load(csv.out.replace(',700,', ',800,'))).err).toContain('row "1", field "cents"');
@@ -209,6 +210,27 @@ test('a pushed schema serves a named space, and the commands say what only the c
   const args = ['export', '--collection', 'jobs', '--out', join(temporaryDir(), 'jobs.csv')];
   expect(JSON.parse((await hearsay([...args, '--space', 'team', '--json'])).out)).toMatchObject({ rows: 3 });
   expect((await hearsay(args)).err).toContain('is kept as');
+});
+
+test('with --schema, a member without the code exports and imports what the app shows', async () => {
+  const hours = converted({ stored: z.string(), shown: z.number(), toShown: Number, toStored: String });
+  const definition = defineCollection('jobs', { hours });
+  const schema = join(temporaryDir(), 'schema.mjs');
+  writeFileSync(
+    schema,
+    `import { converted, defineCollection } from '${new URL('../../../../dist/src/app/collections/index.js', import.meta.url).href}';
+    export const jobs = defineCollection('jobs', { hours: converted({ stored: '', shown: 0, toShown: Number, toStored: String }) });`,
+  );
+  const { store, url, load, hearsay } = await member({ storage: 'memory' });
+  await pushSchema(new Client(url), [definition]);
+  expect((await load('id,hours\na,2.5\n')).err).toContain('--schema');
+  expect((await load('id,hours\na,2.5\n', '--schema', schema)).err).toContain('1 new');
+  expect(collection(store, definition).get('a')).toEqual({ id: 'a', hours: 2.5 });
+  const args = ['export', '--collection', 'jobs'];
+  expect((await hearsay(args)).err).toContain('--schema');
+  const { out } = await hearsay([...args, '--schema', schema]);
+  expect(JSON.parse(out)).toEqual({ id: 'a', hours: 2.5, 'hours (stored)': '2.5' });
+  expect((await load(out, '--schema', schema, '--format', 'jsonl')).err).toContain('1 unchanged');
 });
 
 test('commands name an invalid stored value, a field that the schema lacks, and a stored name', async () => {

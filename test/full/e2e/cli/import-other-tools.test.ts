@@ -27,7 +27,7 @@ async function member() {
   const store = await openStore({ storage: 'memory', listen: { port: 0 }, validate: [schemaRule(ITEMS)] });
   const env = { HEARSAY_URL: `http://127.0.0.1:${store.port}` };
   const load = (args: string[], input = '') => run(['import', ...args], { env, input });
-  return { load, rows: () => collection(store, ITEMS).query().get() };
+  return { load, items: collection(store, ITEMS), rows: () => collection(store, ITEMS).query().get() };
 }
 
 const wordsOf = (flags: string): string[] =>
@@ -42,7 +42,13 @@ test.each<[keyof typeof TOOL_EXPORTS, string[], object]>([
   ['trello.csv', ["--key 'Card ID'", "--ignore 'Card URL'"], { ...TEA, labels: ['Shop (green)', 'Soon (red)'] }],
   [
     'jira.csv',
-    ["--key 'Issue key'", "--ignore 'Issue id' --ignore Comment", '--date-order dmy', '--time-zone UTC'],
+    [
+      "--key 'Issue key'",
+      "--ignore 'Issue id' --ignore Comment",
+      '--date-order dmy',
+      '--years-from 2000',
+      '--time-zone UTC',
+    ],
     { ...TEA, id: 'GAR-1', due: AT, labels: ['shop', 'soon'] },
   ],
   ['asana.csv', ["--key 'Task ID'", '--only Name --only Due --only Labels'], { ...TEA, id: '1209876543210001' }],
@@ -50,14 +56,14 @@ test.each<[keyof typeof TOOL_EXPORTS, string[], object]>([
   ['todoist.csv', ['--make-ids', '--only NAME'], TEA],
   [
     'airtable.csv',
-    ['--make-ids', '--date-order mdy', '--time-zone UTC'],
+    ['--make-ids', '--allow-open-end', '--date-order mdy', '--time-zone UTC'],
     { ...TEA, due: AT, done: true, labels: ['shop', 'soon, please'] },
   ],
   ['airtable.json', ['--rows records', '--ignore createdTime'], { ...TEA, id: 'rec1', labels: ['shop'] }],
   ['notion.csv', ['--make-ids'], { ...TEA, due: new Date('2027-02-01T08:30Z'), done: true }],
   ['notion.md', ['--make-ids'], { ...TEA, labels: ['shop', 'soon'] }],
   ['sheets.csv', ['--make-ids'], { ...TEA, done: true }],
-  ['bank-preamble.csv', ['--make-ids', '--date-order dmy'], { ...PAID, amount: -4.5 }],
+  ['bank-preamble.csv', ['--make-ids', '--date-order dmy', '--years-from 2000'], { ...PAID, amount: -4.5 }],
   [
     'bank-footer.csv',
     ['--last-line 6', '--make-ids', "--ignore Wert --ignore IBAN --ignore 'Währung'"],
@@ -101,6 +107,27 @@ test.each([
   expect(await amountsAfter(january)).toEqual([4, 4, 700]);
   expect(await amountsAfter('Jam,6\nTea,4\nTea,4\nTea,4\n')).toEqual([4, 4, 4, 6, 700]);
   expect(await amountsAfter('Jam,6\n', '--id-prefix', 'savings-')).toEqual([4, 4, 4, 6, 6, 700]);
+});
+
+test.each([
+  ['--collection', 'items'],
+  ['--prefix', 'items/'],
+])('with %s, the next statement leaves corrections and deletes alone', async (...target) => {
+  const { load, rows, items } = await member();
+  const namesAfter = async (more: string, ...flags: string[]): Promise<string[]> => {
+    const file = `name,amount\nPOS 1,4\nCheck,1\nTest,2\n${more}`;
+    expect(await load(['-', ...target, '--make-ids', ...flags], file)).toMatchObject({ code: 0 });
+    return rows()
+      .map(({ name }) => name)
+      .sort();
+  };
+  await namesAfter('');
+  const [tea, trashed, purged] = [4, 1, 2].map((amount) => rows().find((row) => row.amount === amount)!.id);
+  await items.update(tea!, { name: 'Tea' });
+  for (const id of [trashed!, purged!]) await items.delete(id);
+  await items.purge(purged!, { force: true });
+  expect(await namesAfter('Rent,700\n')).toEqual(['Rent', 'Tea']);
+  expect(await namesAfter('', '--known-rows', 'update')).toEqual(['POS 1', 'Rent']);
 });
 
 test('a Postgres array fills a set, and is refused where it cannot be read', async () => {

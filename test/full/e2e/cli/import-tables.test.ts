@@ -1,5 +1,5 @@
 /** `hearsay import` of CSV and JSON, and `hearsay export` to CSV, against a node. */
-import { readFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { collection, defineCollection } from '../../../../src/app/collections/index.ts';
@@ -16,6 +16,17 @@ async function node() {
   const env = { HEARSAY_URL: `http://127.0.0.1:${store.port}` };
   return { store, hearsay: (args: string[], input = '') => run(args, { env, input }) };
 }
+
+test('an export without its end line writes nothing, unless a flag allows it', async () => {
+  const store = await openStore({ storage: 'memory', listen: { port: 0 } });
+  const file = join(temporaryDir(), 'cut.jsonl');
+  writeFileSync(file, '{"export":1,"createdMs":1}\n{"key":"a","type":"register","value":1}\n');
+  const args = ['import', file, '--url', `http://127.0.0.1:${store.port}`];
+  expect(await run(args)).toMatchObject({ code: 1, err: expect.stringContaining('--allow-open-end') });
+  expect([...store.keys()]).toEqual([]);
+  await run([...args, '--allow-open-end']);
+  expect([...store.keys()]).toEqual(['a']);
+});
 
 test(
   'imported rows form a collection, survive a CSV export, and a second import changes nothing',

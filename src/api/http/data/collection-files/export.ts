@@ -1,8 +1,8 @@
 /**
  * `GET /v1/export?collection=`: streams the rows of a collection as the app shows them.
  *
- * Each row is read in one step, but the export is no snapshot. A first pass is needed only to sort a manual order, and
- * to learn which transformed fields need a column with their stored form (shown-values.ts).
+ * Each row is read in one step, but the export is no snapshot. A first pass is needed only to sort a manual order, to
+ * learn which transformed fields need a column with their stored form (shown-values.ts), and which dates have times.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { hasCode, HearsayError } from '../../../../../crdts/errors/error.ts';
@@ -19,6 +19,7 @@ import {
   fileWriter,
   type JsonRow,
   STORED_SUFFIX,
+  takesDatesAsText,
 } from '../../../text/collection-file.ts';
 import { toJson } from '../../json.ts';
 import { invalidRequest } from '../../request.ts';
@@ -34,6 +35,7 @@ import { hostOf } from '../../../../../crdts/handles/host-owner.ts';
 const MEDIA = { csv: 'text/csv; charset=utf-8', json: 'application/json', jsonl: 'application/jsonl' } as const;
 
 const CHUNK_CHARS = 32 * 1024;
+const DAY_MS = 86_400_000;
 const KEYS_NAMED = 20;
 /** The memory for sorting a manual order, and what a row takes besides its id and position. */
 const ORDER_BYTES_MAX = 32 * 2 ** 20;
@@ -53,6 +55,8 @@ class RowExport {
   readonly #host: Host<unknown>;
   readonly #collection: DescribedCollection;
   readonly #withStoredForm: Set<DescribedField>;
+  /** The date fields in which the first pass has found no time of day. */
+  readonly #withOnlyDays = new Set<DescribedField>();
   /** Each is a position, a zero and an id, so they sort as the app's rows do. */
   readonly #places: string[] = [];
   readonly #counts: ExportEnd = { end: 0, orphans: 0, hidden: 0 };
@@ -67,10 +71,14 @@ class RowExport {
   async survey(): Promise<void> {
     const { isOrdered } = this.#collection.description;
     const transformed = this.#collection.fields.filter((field) => field.hasCode && hasTwoForms(field));
-    if (!isOrdered && transformed.length === 0) return;
+    for (const field of this.#collection.fields)
+      if (canShow(field) && takesDatesAsText(shownColumn(this.#collection, field))) this.#withOnlyDays.add(field);
+    const isDone = (): boolean => !isOrdered && transformed.length + this.#withOnlyDays.size === 0;
+    if (isDone()) return;
     let bytes = 0;
     for await (const ids of idPages(this.#call.store, this.#collection, this.#call.signal())) {
       const places = ids.map((id) => `${this.#surveyRow(id, transformed)}\0${id}`);
+      if (isDone()) return;
       if (!isOrdered) continue;
       this.#places.push(...places);
       for (const { length } of places) bytes += length + PLACE_BYTES;
@@ -86,6 +94,10 @@ class RowExport {
       const row = new StoredRow(this.#host, this.#collection, id);
       for (const field of transformed)
         if (!isRestorable(field, validValue(row, field))) this.#withStoredForm.add(field);
+      for (const field of this.#withOnlyDays) {
+        const shown = shownValue(field, row.value(field));
+        if (shown instanceof Date && shown.getTime() % DAY_MS !== 0) this.#withOnlyDays.delete(field);
+      }
       return row.position;
     } catch (error) {
       // The second pass reports it.
@@ -97,7 +109,8 @@ class RowExport {
   /** Without a format, the rows are between a line with the columns and one with the counts. */
   async *chunks(format: FileFormat | undefined): AsyncGenerator<Uint8Array> {
     const columns = this.#columns();
-    const writer = fileWriter(format ?? 'jsonl', columns);
+    // The command line makes the file from tagged values, which a writer without columns leaves as they are.
+    const writer = format === undefined ? fileWriter('jsonl', []) : fileWriter(format, columns);
     const counts = this.#counts;
     let text =
       format === undefined ? `${JSON.stringify({ collection: this.#collection.name, columns })}\n` : writer.start;
@@ -122,7 +135,14 @@ class RowExport {
 
   #columns(): FileColumn[] {
     return this.#collection.fields.flatMap((field) => [
-      ...(canShow(field) ? [shownColumn(this.#collection, field)] : []),
+      ...(canShow(field)
+        ? [
+            {
+              ...shownColumn(this.#collection, field),
+              ...(this.#withOnlyDays.has(field) && { hasOnlyDays: true as const }),
+            },
+          ]
+        : []),
       ...(this.#withStoredForm.has(field) ? [storedColumn(field)] : []),
     ]);
   }

@@ -25,18 +25,12 @@ import { setRegister } from '../../../../../crdts/types/register.ts';
 import type { Value } from '../../../../../crdts/encoding/value.ts';
 import type { DescribedCollection } from '../../../../core/schema/catalog.ts';
 import type { DescribedField } from '../../../../core/schema/described-field.ts';
-import {
-  fieldInput,
-  type Input,
-  lackingFields,
-  type RowIssue,
-  varyingDefaults,
-} from '../../../../core/schema/row-input.ts';
+import { lackingFields, type RowIssue, varyingDefaults } from '../../../../core/schema/row-input.ts';
 import { STORED_SUFFIX } from '../../../text/collection-file.ts';
 import { takenIdIssue } from '../rows/check.ts';
 import type { ProposedRow } from '../rows/relations.ts';
 import { hasTwoForms } from './columns.ts';
-import { elementsByText, inputShowing, isSameValue, shownValue } from './shown-values.ts';
+import { elementsByText, inputOf, isSameValue, shownValue } from './shown-values.ts';
 import { StoredRow } from './stored-row.ts';
 import { overLeftovers } from '../../../../../crdts/rows/leftovers.ts';
 import { additionsOf } from '../../../../../crdts/types/counter-additions.ts';
@@ -174,18 +168,6 @@ function clearedValue(field: DescribedField): Value | undefined {
   // The description has the default as it is shown, which need not be a valid input.
   const isInput = shows === undefined && !isPartial && field.toShown(defaultValue).issue === undefined;
   return isInput ? defaultValue : undefined;
-}
-
-/** At least one of the two forms is given. */
-function inputOf(field: DescribedField, shown: Value | undefined, storedForm: Value | undefined): Input {
-  if (storedForm === undefined)
-    return shown === null && field.description.reference ? { value: undefined } : inputShowing(field, shown as Value);
-  const input = fieldInput(field, storedForm, 'stored');
-  if (shown === undefined || input.issue !== undefined) return input;
-  const other = JSON.stringify(field.description.name + STORED_SUFFIX);
-  if (!field.hasCode) return { issue: `this member lacks the app's code to compare it with ${other}. Give only that` };
-  if (isSameValue(field, shown, shownValue(field, input.value))) return input;
-  return { issue: `the app would show another value for ${other}. Give only the one that you have changed` };
 }
 
 function editsBetween(described: DescribedField, before: Value | undefined, after: Value | undefined): RecordEdit[] {

@@ -65,8 +65,23 @@ export function isSameValue({ description }: DescribedField, a: Value | undefine
   return textOf(a) === textOf(b);
 }
 
+/** Returns what to store for the cells of a field. At least one of the two forms is given. */
+export function inputOf(field: DescribedField, shown: Value | undefined, storedForm: Value | undefined): Input {
+  if (storedForm === undefined)
+    return shown === null && field.description.reference ? { value: undefined } : inputShowing(field, shown as Value);
+  const input = fieldInput(field, storedForm, 'stored');
+  if (shown === undefined || input.issue !== undefined) return input;
+  const other = JSON.stringify(field.description.name + STORED_SUFFIX);
+  if (!field.hasCode)
+    return {
+      issue: `this member lacks the app's code to compare it with ${other}. Give only that, or import with --schema FILE`,
+    };
+  if (isSameValue(field, shown, shownValue(field, input.value))) return input;
+  return { issue: `the app would show another value for ${other}. Give only the one that you have changed` };
+}
+
 /** Returns what to store so that the app shows `given`, or the reason why the import must refuse `given`. */
-export function inputShowing(field: DescribedField, given: Value): Input {
+function inputShowing(field: DescribedField, given: Value): Input {
   const input = checkedInput(field, given);
   // A default need not be a valid input, as in `z.email().default('')`. The field is then left empty, and so shows it.
   const isDefault = input.issue !== undefined && isSameValue(field, given, shownValue(field, undefined));
@@ -76,7 +91,8 @@ export function inputShowing(field: DescribedField, given: Value): Input {
 function checkedInput(field: DescribedField, given: Value): Input {
   const { name, isConverted } = field.description;
   const advice = (): string => `Give what the app stores, in a column ${JSON.stringify(name + STORED_SUFFIX)}`;
-  if (isConverted && !field.hasCode) return { issue: `this member lacks the app's code to convert it. ${advice()}` };
+  if (isConverted && !field.hasCode)
+    return { issue: `this member lacks the app's code to convert it. ${advice()}, or import with --schema FILE` };
   const input = fieldInput(field, given, 'shown');
   if (input.value === undefined || isConverted || !hasTwoForms(field)) return input;
   const shown = shownValue(field, input.value);
