@@ -1,10 +1,11 @@
 /** The commands that read values: `get` and `ls`. docs/reference/HTTP.md describes the responses. */
+import { hash } from 'node:crypto';
 import { ClientError, type Query, type StoredDocument } from '../../src/api/client/index.ts';
 import { keySegment } from '../../src/api/client/http.ts';
 import { parseValue } from '../input/arguments.ts';
 import { jsonText } from '../output/controls.ts';
 import { apart, documentText, summary } from '../formats/documents.ts';
-import { EXIT, Failure, usageFailure } from '../output/failure.ts';
+import { EXIT, Failure, usageFailure, withQuorumExit } from '../output/failure.ts';
 import { bytesText, secondsText, shellQuote } from '../formats/format.ts';
 import { isOmitted, trashSign, withoutOmitted } from '../formats/internal-fields.ts';
 import { limitOf } from '../formats/records.ts';
@@ -32,6 +33,7 @@ interface AskingOptions {
   readonly w?: string;
   readonly r?: string;
   readonly sloppy?: boolean;
+  readonly operationId?: string;
   /** ms */
   readonly timeout?: number;
   /** The file that holds the session token. */
@@ -95,12 +97,15 @@ export const placeQuery = ({ field, type, w, r, sloppy, timeout }: PlaceOptions,
 
 /** Sends a request for a key. It continues the session, if any, and allows for `timeout`. */
 export async function ask<Answer extends object>(
-  { timeout, session, ...options }: PlaceOptions,
+  command: PlaceOptions,
   method: string,
   key: string,
   query: Query,
   body?: unknown,
 ): Promise<Answer> {
+  const { timeout, session, ...options } = command;
+  const isWrite = method !== 'GET';
+  const operation = isWrite && operationHeader(command, [method, key, body]);
   if (options.sloppy && !options.space)
     throw usageFailure('--sloppy needs --space.', 'Every member holds the default space.');
   const file = new SessionFile(session, options.space);
@@ -109,7 +114,7 @@ export async function ask<Answer extends object>(
     const { json, headers } = await source.data.request<Answer>(method, pathOf(key), {
       query,
       body,
-      headers: file.headers(),
+      headers: { ...file.headers(), ...operation },
       waitMs: timeout,
     });
     file.keep(headers);
@@ -117,8 +122,24 @@ export async function ask<Answer extends object>(
   } catch (error) {
     // A write that misses its quorum is still applied, so the session must include it.
     if (error instanceof ClientError && error.headers !== null) file.keep(error.headers);
-    throw error;
+    throw withQuorumExit(error, isWrite);
   }
+}
+
+/** By the options of a command: how often it has sent each request. */
+const sentCounts = new WeakMap<PlaceOptions, Map<string, number>>();
+
+/** A command may send many requests, in any order, and equal ones. Each gets its own key, which is the same in every try. */
+function operationHeader(command: PlaceOptions, request: readonly unknown[]): Record<string, string> {
+  const { operationId, field, type } = command;
+  if (operationId === undefined) return {};
+  // An unset shell variable would give every job the same id.
+  if (operationId === '') throw usageFailure('--operation-id must not be empty.');
+  const digest = hash('sha256', JSON.stringify([operationId, field, type, ...request]));
+  const counts = sentCounts.get(command) ?? new Map<string, number>();
+  const count = (counts.get(digest) ?? 0) + 1;
+  sentCounts.set(command, counts.set(digest, count));
+  return { 'idempotency-key': `${digest}-${count}` };
 }
 
 export async function get(key: string, options: GetOptions): Promise<void> {
@@ -135,7 +156,7 @@ export async function get(key: string, options: GetOptions): Promise<void> {
   if (
     [options.after, options.until, options.limit, options.all, options.reverse].some((option) => option !== undefined)
   ) {
-    return getPages(key, options);
+    return getPages(key, options).catch((error: unknown) => Promise.reject(withQuorumExit(error, false)));
   }
   const answer = await ask<Thing | { values: readonly Thing[] }>(options, 'GET', key, placeQuery(options)).catch(
     async (error: unknown) => {

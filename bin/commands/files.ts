@@ -5,7 +5,7 @@ import { basename, extname } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import type { FileGetOptions, FilePutOptions, RemoteFile } from '../../src/api/client/index.ts';
 import { jsonText } from '../output/controls.ts';
-import { EXIT, Failure, failureOf, usageFailure } from '../output/failure.ts';
+import { EXIT, Failure, failureOf, usageFailure, withQuorumExit } from '../output/failure.ts';
 import { bytesText, shellQuote } from '../formats/format.ts';
 import { limitOf } from '../formats/records.ts';
 import { isTerminal, note, oneLine, print, printJson, table } from '../output/output.ts';
@@ -46,7 +46,7 @@ export async function put(key: string, file: string, options: PutFileOptions): P
   const contents = input?.createReadStream({ autoClose: false }) ?? process.stdin;
   const stored = await source.data.files
     .put(key, contents, { name, type, w, timeoutMs: timeout, onProgress: ({ bytes }) => progress.show(bytes, size) })
-    .catch((error: unknown) => Promise.reject(uploadFailure(error)))
+    .catch((error: unknown) => Promise.reject(uploadFailure(withQuorumExit(error, true))))
     .finally(() => contents.destroy());
   progress.end();
   if (json) await printJson(stored);
@@ -169,7 +169,9 @@ const cellsOf = ({ key, size, storedMs, type, name }: RemoteFile): string[] => [
 
 export async function remove(key: string, { json, w, timeout, ...options }: QuorumOptions): Promise<void> {
   await using source = await sourceOf(options);
-  const isDeleted = await source.data.files.delete(key, { w, timeoutMs: timeout });
+  const isDeleted = await source.data.files
+    .delete(key, { w, timeoutMs: timeout })
+    .catch((error: unknown) => Promise.reject(withQuorumExit(error, true)));
   if (!isDeleted) throw noFile(key, options);
   if (json) await printJson({ key, isDeleted });
 }

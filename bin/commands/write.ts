@@ -2,7 +2,7 @@
 import { fstatSync } from 'node:fs';
 import { parseValue, readInput } from '../input/arguments.ts';
 import { jsonText } from '../output/controls.ts';
-import { usageFailure } from '../output/failure.ts';
+import { EXIT, Failure, usageFailure } from '../output/failure.ts';
 import { exactCountText } from '../formats/format.ts';
 import { keysFromInput } from '../input/keys.ts';
 import { type Json, note, print, printJson, valueText } from '../output/output.ts';
@@ -120,8 +120,10 @@ export async function changeList(key: string, changes: readonly object[], option
   // A list is stored as a map. The request says `map` and not `list`, because scripts read that in the answer.
   const query = placeQuery(options, 'map');
   await refuseMixing(key, 'list', options);
-  for (const change of changes) {
-    const answer = await ask<Written>(options, 'POST', key, query, change);
+  for (const [at, change] of changes.entries()) {
+    const answer = await ask<Written>(options, 'POST', key, query, change).catch((error: unknown) => {
+      throw at + 1 < changes.length ? asPartial(error) : error;
+    });
     await printWritten(options, answer);
     if (answer.dots.length === 0 && !options.json) note('Nothing to remove: the list has no item at that index.');
   }
@@ -140,13 +142,18 @@ export async function setFlags(value: boolean, keys: readonly string[], options:
   const isPiped = await arePiped(keys, options);
   const misses = new Misses<string>();
   for await (const some of isPiped ? pipedKeys(options) : [keys]) {
-    await forEach(some, options, async (each) => {
-      if (value) await refuseMixing(each, options.type ?? 'flag', options);
-      return misses.count(
-        each,
-        await ask(options, 'PUT', each, placeQuery(options, 'flag'), { value, ttlMs: options.ttl }),
-      );
-    });
+    await forEach(
+      some,
+      options,
+      async (each) => {
+        if (value) await refuseMixing(each, options.type ?? 'flag', options);
+        return misses.count(
+          each,
+          await ask(options, 'PUT', each, placeQuery(options, 'flag'), { value, ttlMs: options.ttl }),
+        );
+      },
+      isPiped,
+    );
   }
   await noteMissedKeys('disable', misses, options);
 }
@@ -166,8 +173,8 @@ export async function del(keys: readonly string[], options: DeleteOptions): Prom
     return answer;
   };
   try {
-    for await (const some of (await arePiped(keys, options)) ? pipedKeys(options) : [keys])
-      await forEach(some, options, deleteKey);
+    const isPiped = await arePiped(keys, options);
+    for await (const some of isPiped ? pipedKeys(options) : [keys]) await forEach(some, options, deleteKey, isPiped);
   } catch (error) {
     if (!options.json) noteDeleted(deleted.named, deleted.count);
     throw error;
@@ -211,20 +218,32 @@ async function arePiped(keys: readonly string[], options: PlaceOptions): Promise
 /**
  * Writes the items concurrently in batches, and prints the results in order. In a session it writes one at a time,
  * because each request needs the token from the previous one. If a write fails, it finishes that batch, and then
- * throws the first error.
+ * throws the first error, unless that is only a missed quorum and another is worse.
  */
 async function forEach<Item>(
   items: readonly Item[],
   options: PlaceOptions,
   write: (item: Item) => Promise<object>,
+  isPiped = false,
 ): Promise<void> {
   const size = options.session === undefined ? AT_A_TIME : 1;
   for (let at = 0; at < items.length; at += size) {
     const results = await Promise.allSettled(items.slice(at, at + size).map(write));
     for (const result of results) if (result.status === 'fulfilled') await printWritten(options, result.value);
-    const failed = results.find((result) => result.status === 'rejected');
-    if (failed !== undefined) throw failed.reason;
+    const errors = results.flatMap((result): unknown[] => (result.status === 'rejected' ? [result.reason] : []));
+    if (errors.length === 0) continue;
+    const mayBeMore = isPiped || at + size < items.length;
+    throw errors.find((error) => !isKept(error)) ?? (mayBeMore ? asPartial(errors[0]) : errors[0]);
   }
+}
+
+const isKept = (error: unknown): error is Failure => error instanceof Failure && error.exitCode === EXIT.kept;
+
+/** A command that stops at a missed quorum has kept only its writes up to there. */
+function asPartial(error: unknown): unknown {
+  if (!isKept(error)) return error;
+  const { code, message, hint = '' } = error;
+  return new Failure(EXIT.outcomeUnknown, code, `${message} Any later writes of this command were not made.`, { hint });
 }
 
 /** The commands that have reported a sloppy write, by their options. One command may write thousands of keys. */

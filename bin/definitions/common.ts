@@ -142,6 +142,7 @@ export function withW(command: Command): Command {
       parseLevel,
     )
     .option('--sloppy', 'with --space: also count members that do not hold the space, and write if no holder is up')
+    .option('--operation-id <id>', 'a command that is repeated with the same id within 10 minutes writes only once')
     .option('--timeout <duration>', TIMEOUT, parseTimeout(10))
     .option('--session <file>', SESSION);
 }

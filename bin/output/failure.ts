@@ -18,12 +18,14 @@ export const EXIT = {
   undecided: 4,
   /** A comparison was lost, or a lease is held. Nothing was changed. */
   lostComparison: 5,
-  /** No majority of the voters is available. The request was not executed. */
+  /** No majority of the voters is available, or no read quorum. The request was not executed. */
   noMajority: 6,
   /** The request may or may not have been executed. */
   outcomeUnknown: 7,
   /** A lease or a claim has ended. */
   leaseLost: 8,
+  /** The write is stored and will replicate, but has missed its quorum. */
+  kept: 9,
 } as const;
 
 export class Failure extends Error {
@@ -86,7 +88,7 @@ export const HINTS: Readonly<Record<string, string>> = {
     'Start the node without --rejoin. If it was removed while it was off, it then says so, and --rejoin works.',
   DependencyMissing: 'Install the package next to hearsay.',
   QuorumNotReached:
-    'Run "hearsay status" to see which members are unreachable. To require fewer members, lower --w or --r.',
+    'Run "hearsay status" to see which members are unreachable. To require fewer members, lower --w or --r. A write that you repeat counts twice, unless each try has the same --operation-id.',
   QuorumImpossible: 'Run "hearsay members" to list the members.',
   Timeout: 'Check "hearsay status". To wait longer, increase --timeout.',
   InvalidSession: 'Remove the session file to start a new session.',
@@ -128,6 +130,14 @@ export function failureOf(error: unknown): Failure {
     cause: error,
     ...(hint !== undefined && { hint }),
   });
+}
+
+/** Gives a missed quorum an exit code that tells a script what has happened. Other errors stay as they are. */
+export function withQuorumExit(error: unknown, isWrite: boolean): unknown {
+  const { code, message, facts } = error as Error & { code?: unknown; facts?: Readonly<Record<string, unknown>> };
+  if (code !== 'QuorumNotReached' || error instanceof Failure) return error;
+  const exit = !isWrite ? EXIT.noMajority : facts?.['isKept'] === true ? EXIT.kept : EXIT.outcomeUnknown;
+  return new Failure(exit, code, message, { hint: HINTS[code] as string, cause: error });
 }
 
 function hintOf(

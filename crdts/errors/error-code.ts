@@ -193,7 +193,8 @@ export type ErrorCode =
   | 'TooManySpaces'
   // Backends and HTTP clients: Quorums, sessions and retries
   /**
-   * Too few members responded in time. A write is kept and still replicates. `facts` has `acknowledged`, `missing` and
+   * Too few members responded in time. A write is kept and still replicates (`isKept`). If members are switched off,
+   * `off` lists them, and `available` is the number to wait for instead. `facts` also has `acknowledged`, `missing` and
    * `required` (null if this node has not met its cluster yet).
    * Remedy: Check the missing members.
    */

@@ -199,7 +199,7 @@ function memberProblemsOf(status: Status, others: readonly Member[], wording: Wo
     found.push(
       warning(
         text,
-        'Writes still get there, but quorums cannot count them. Check the firewalls and routes between these machines.',
+        'Writes still get there, but quorum reads cannot count these members. Check the firewalls and routes between these machines.',
       ),
     );
   }

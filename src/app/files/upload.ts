@@ -136,7 +136,12 @@ export async function replicate(
 }
 
 export const noQuorum = (key: string, cause: HearsayError): HearsayError =>
-  new HearsayError('QuorumNotReached', `${cause.message} The file is kept and will replicate.`, { key }, cause);
+  new HearsayError(
+    'QuorumNotReached',
+    `${cause.message} The file is kept and will replicate.`,
+    { key, isKept: true },
+    cause,
+  );
 
 /** Makes a member describe contents that it still has. Throws like `Members.find`. */
 export function restoreOnMember(

@@ -243,7 +243,7 @@ function fieldsOf(m: Message): unknown[] {
     case 'fetched':
       return [m.told, m.request, m.members];
     case 'holds':
-      return [m.dots, m.node];
+      return [m.dots, m.node, m.route, m.members];
     case 'alive-range':
       return [m.start, m.end, m.scope, m.held, m.seen];
     case 'trace':
@@ -525,7 +525,12 @@ function read(type: Message['type'], items: Items): Message {
         ...(!items.isOver && { members: items.ids(LINKED_MAX) }),
       };
     case 'holds':
-      return { type, dots: items.bytes(), node: items.bytesOrEmpty(16) };
+      return {
+        type,
+        dots: items.bytes(),
+        node: items.bytesOrEmpty(16),
+        ...(!items.isOver && { route: items.ids(LINKED_MAX), members: items.ids(LINKED_MAX) }),
+      };
     case 'alive-range':
       return {
         type,

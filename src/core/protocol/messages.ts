@@ -401,14 +401,15 @@ export interface Fetched {
   readonly members?: Uint8Array | undefined;
 }
 
-/**
- * From a leaf: asks which other members have these dots, and `node` is empty. From a member: `node` has these of them
- * durably.
- */
+/** If `node` is empty: asks which other members have these dots. Otherwise, from a member: `node` has these of them durably. */
 export interface Holds {
   readonly type: 'holds';
   readonly dots: Uint8Array;
   readonly node: Uint8Array;
+  /** In a member's question: the ids of the members that it has passed, from the one that waits to the sender. */
+  readonly route?: Uint8Array | undefined;
+  /** With `route`: the ids of the members that it asks about. */
+  readonly members?: Uint8Array | undefined;
 }
 
 /**

@@ -22,7 +22,8 @@
  *
  * A leaf's write must also be accepted. It fails once it is refused or withheld (replica/outcomes/outcomes.ts).
  *
- * A leaf that is linked to too few members asks those about the others (replica/leaves/leaf-quorums.ts).
+ * A leaf that is linked to too few members asks those about the others (replica/leaves/leaf-quorums.ts). So does a
+ * member, for a write in the default space (relays.ts).
  *
  * If the deadline passes, the outcome lists which members responded and which did not. A write is not rolled back, and
  * it replicates like any other.
@@ -46,6 +47,7 @@ import { readIds } from '../protocol/ids.ts';
 import { encodeClock } from '../sync/clocks/wire-clock.ts';
 import { bytesOf } from '../sync/answers.ts';
 import { admit, type Breaker, CLOSED, failed } from './breaker.ts';
+import { askRelays, relaysOf } from './relays.ts';
 import type { Level } from './levels.ts';
 import type { Core } from '../sync/core.ts';
 import type { Quorum, RequestKind } from '../sync/holders.ts';
@@ -64,7 +66,7 @@ const REQUESTS_MAX = 10_000;
  */
 const HEDGE_SHARE = 0.5;
 
-/** A leaf repeats its question about other members at this interval, because a member forgets it. */
+/** A question about other members is repeated at this interval, because a member forgets it. */
 const ASK_MS = 1_000;
 
 /** For a leaf, the reply covers only its prefixes. */
@@ -192,22 +194,39 @@ export class Requests {
     const { dots, quorum } = pending;
     // The dots may be those of other members, as for a change feed.
     if (this.#writes.has(pending.id)) expectOnAll(this.#core.memberLinks, () => asClock(dots));
-    if (this.#core.role === 'member' || quorum === null || quorum.required < 2) return;
+    if (quorum === null || quorum.required < 2) return;
+    this.#askMs = 0;
+    if (this.#core.role === 'member') return;
     asClock(dots).forEach((actor, _, to) => this.#wanted.dots.add(actor, 1, to));
     this.#wanted.required = Math.max(this.#wanted.required, quorum.required);
-    this.#askMs = 0;
   }
 
-  /** On a leaf with too few links: asks who else has the pending writes. It asks once per commit at most. */
+  /** With too few links: asks who else has the pending writes. It asks once per commit at most. */
   askForCopies(durable: number, { monoMs }: Now): void {
     const { memberLinks } = this.#core;
     const { dots, required } = this.#wanted;
-    if (this.#writes.size === 0 || required <= memberLinks.size || monoMs < this.#askMs || durable < this.#askedBatch)
-      return;
+    const isLeaf = this.#core.role === 'leaf';
+    if (this.#writes.size === 0 || monoMs < this.#askMs || durable < this.#askedBatch) return;
+    if (isLeaf ? required <= memberLinks.size : this.#core.space) return;
     this.#askMs = monoMs + ASK_MS;
     this.#askedBatch = this.#core.batch();
+    if (!isLeaf) return this.#askRelays();
     const question = { type: 'holds', dots: encodeClock(dots), node: NO_BYTES } as const;
     for (const link of memberLinks) if (link.isReady) link.send(question, this.#askedBatch);
+  }
+
+  #askRelays(): void {
+    const relays = relaysOf(this.#core, this.#parts.isTrusted);
+    if (relays.links.length === 0) return;
+    const [dots, nodes] = [new Clock(), new Set<string>()];
+    for (const pending of this.#writes.values()) {
+      const unreached = [...pending.missing].filter((node) => relays.unreached.has(node));
+      // The members that this one reaches may be enough.
+      if (pending.missing.size - unreached.length >= (pending.quorum?.lacking(pending.acknowledged) ?? 0)) continue;
+      for (const node of unreached) nodes.add(node);
+      asClock(pending.dots).forEach((actor, _, to) => dots.add(actor, 1, to));
+    }
+    askRelays(this.#core, relays, encodeClock(dots), nodes);
   }
 
   /** Waits until the records that `copies` members have in the range are durable here. Throws `Overloaded`. */
@@ -326,7 +345,7 @@ export class Requests {
     }
   }
 
-  /** On a leaf: a member reports that `node` has these dots durably. */
+  /** A member reports that `node` has these dots durably. */
   held(node: string, dots: Clock): void {
     for (const pending of this.#writes.values())
       if (pending.missing.has(node) && this.#acknowledge(pending, node, dots)) this.#settleWrite(pending);

@@ -314,6 +314,8 @@ export interface ReplicaQuorums {
   cancel(request: RequestId): void;
   /** Whether `memberIds` is complete: this node has the membership table of a cluster member, or stands alone. */
   readonly isCounted: boolean;
+  /** The number of links to members. */
+  memberLinkCount(): number;
   /** Ids of the known members that count towards N. */
   memberIds(): ReadonlySet<string>;
   /** Ids of the members that have advertised these dots as durable. Includes this node once they are durable here. */

@@ -157,8 +157,8 @@ function handle(parts: Components, peer: Peer, message: Message, number: number,
       if (message.request === TABLE_REQUEST) return;
       return parts.requests.fetched(link, message.request, parts.batches.durable, now, message.members);
     case 'holds':
-      if (link.info?.role === 'member' && parts.core.role === 'leaf')
-        return parts.requests.held(hex(message.node), decodeClock(message.dots));
+      if (link.info?.role === 'member' && message.node.length > 0)
+        parts.requests.held(hex(message.node), decodeClock(message.dots));
       return parts.roleHooks.handle(peer, message, now);
     case 'ask-stable':
     case 'buckets':

@@ -294,7 +294,7 @@ export class MemberRole implements RoleHooks {
         if (message.request === INQUIRY_REQUEST) return this.rules.inquiries.answered(link);
         return this.#confirmations.answered(link, message.request);
       case 'holds':
-        return this.#leafQuorums.asked(link, message, now);
+        return this.#leafQuorums.holds(link, message, now);
       case 'linked':
         return this.#secondHop.onLinked(link, message);
       case 'held':

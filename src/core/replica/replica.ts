@@ -313,6 +313,10 @@ export class Replica implements ReplicaCore {
     return this.holders.copies() !== null;
   }
 
+  memberLinkCount(): number {
+    return this.#parts.core.memberLinks.size;
+  }
+
   memberIds(): ReadonlySet<string> {
     return this.holders.listed();
   }

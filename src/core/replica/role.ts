@@ -70,6 +70,7 @@ export interface RoleParts {
     readonly batches: { readonly durable: number; isDirty: boolean };
     readonly holding: { readonly grant: Grant | undefined; readonly hidden: HiddenRecords };
     readonly reach: { holds(path: Path): boolean };
+    readonly liveness: { isTrusted(node: string): boolean };
     readonly linkTimers: { isAdvanceDue: boolean };
   };
   /** See `PendingRemovals.shown`. */

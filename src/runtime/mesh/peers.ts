@@ -122,6 +122,7 @@ export class Peers implements Network {
     if (keyring !== null) keepTokenKeyRecords(keyring, node, logger);
     keyring?.onChange((isReplaced) => this.#keysChanged(keyring, isReplaced));
     this.#keepCluster();
+    node.quorum.redial = (member) => this.mesh.kick(member);
   }
 
   /**

@@ -20,7 +20,7 @@ import type { Meter, WaitEnd, WaitKind } from '../../platform/telemetry/meter.ts
 import type { Spans } from '../../platform/telemetry/spans.ts';
 import { logFieldsOf } from '../../platform/telemetry/trace-context.ts';
 import type { Now, Outcome, PathRange, Removed, RequestId, WriteFailure } from '../../core/protocol/terms.ts';
-import { type Level, requiredCount } from '../../core/quorum/levels.ts';
+import { countOf, type Level, majorityOf, requiredCount } from '../../core/quorum/levels.ts';
 import { MEMBERS_MAX } from '../../core/cluster/membership.ts';
 import { asClock } from '../../core/quorum/requests.ts';
 import type { SessionToken } from '../../core/quorum/session.ts';
@@ -33,6 +33,9 @@ import type { Reliance, Replicate, ReplicatedOptions, Replication } from './writ
 
 /** An error's text names up to this many missing members. Its facts have them all. */
 const NAMED_MAX = 10;
+
+/** How long a request waits for members that are known to be off. One that has just started again connects in this time. */
+const OFF_WAIT_MS = 500;
 
 /** Starts a request on the replica. */
 type Ask = (deadlineMs: number, now: Now) => RequestId;
@@ -53,8 +56,12 @@ export class Quorum {
   readonly #parts: QuorumParts;
   readonly #replica: QuorumParts['replica'];
   readonly #requests: Waiters<RequestId, Outcome>;
+  readonly #startMs: number;
+  /** Dials a member now. The network sets it. */
+  redial: (node: string) => void = () => {};
 
   constructor(parts: QuorumParts) {
+    this.#startMs = parts.now().monoMs;
     this.#parts = parts;
     this.#replica = parts.replica;
     this.#requests = new Waiters((request) => this.#replica.cancel(request));
@@ -129,13 +136,13 @@ export class Quorum {
   }
 
   async #replicate(dots: readonly Dot[] | Clock, options: ReplicatedOptions, covered = dots): Promise<Replication> {
-    const { copies = 'quorum', timeoutMs = QUORUM_TIMEOUT_MS, signal, scope, sloppy } = options;
+    const { copies = 'quorum', timeoutMs, signal, scope, sloppy } = options;
     this.requiredCopies(copies, 'copies');
     const ask: Ask = (deadlineMs, at) => this.#replica.awaitCopies(covered, copies, deadlineMs, at, sloppy);
     const outcome = await this.#request('write', ask, { timeoutMs, signal, copies });
     if (outcome.failure !== undefined) throw errorOf(this.#replica.outcomes?.failureOf(asClock(dots)), outcome);
     if (!outcome.isReached) this.requiredCopies(copies, 'copies');
-    return this.#reached(outcome, 'The write is kept and will replicate.', scope);
+    return this.#reached(outcome, 'write', scope);
   }
 
   /** Resolves once this replica has the data that `copies` members hold in `range`. */
@@ -155,19 +162,20 @@ export class Quorum {
 
   async #pull(
     range: PathRange,
-    { copies, timeoutMs = QUORUM_TIMEOUT_MS, signal, scope }: ReplicatedOptions & { readonly copies: Level },
+    { copies, timeoutMs, signal, scope }: ReplicatedOptions & { readonly copies: Level },
   ): Promise<Replication> {
     this.requiredCopies(copies, 'r');
     const ask: Ask = (deadlineMs, at) => this.#replica.read(range, copies, deadlineMs, at);
     const outcome = await this.#request('read', ask, { timeoutMs, signal, copies });
     if (!outcome.isReached) this.requiredCopies(copies, 'r');
-    return this.#reached(outcome, 'Local data may be stale.', scope);
+    return this.#reached(outcome, 'read', scope);
   }
 
-  #reached(outcome: Outcome, meanwhile: string, scope: Scope | undefined): Replication {
+  #reached(outcome: Outcome, kind: 'write' | 'read', scope: Scope | undefined): Replication {
     const { isReached, required, acknowledged, missing, isSloppy } = outcome;
     if (isReached) return { acknowledged, missing, ...(isSloppy && { isSloppy }) };
-    const facts = { required, acknowledged, missing };
+    const meanwhile = kind === 'write' ? 'The write is kept and will replicate.' : 'Local data may be stale.';
+    const facts = { required, acknowledged, missing, ...(kind === 'write' && { isKept: true }) };
     this.#parts.logger.info({ ...logFieldsOf(scope ?? {}), ...facts }, 'quorum not reached');
     if (required === null) {
       const text = `This node has not reached its cluster yet, so the number of members is unknown. ${meanwhile}`;
@@ -183,20 +191,50 @@ export class Quorum {
       this.#replica.node,
       ...this.#replica.status(this.#parts.now()).links.map(({ node }) => node),
     ]);
-    const named = missing.map((node) => `${names.get(node) ?? node}${linked.has(node) ? '' : ', not connected'}`);
+    const off = this.#switchedOff().filter((node) => missing.includes(node));
+    const stateOf = (node: string): string =>
+      off.includes(node) ? ', switched off' : linked.has(node) ? '' : ', not connected';
+    const named = missing.map((node) => `${names.get(node) ?? node}${stateOf(node)}`);
     const unlinkedCount = missing.filter((node) => !linked.has(node)).length;
     const who =
       named.length <= NAMED_MAX
         ? named.join('; ')
         : `${named.length} members, of which ${unlinkedCount} are not connected; "hearsay status" lists them`;
     const shortage =
-      acknowledged.length < required
-        ? `Only ${acknowledged.length} of ${required} required members answered in time`
-        : missing.length === 0 || this.#replica.spaceName === undefined
-          ? 'The members have answered, but not all of their data has arrived in time'
-          : 'The holders are changing, and too few of the old or the new ones answered in time';
-    const text = `${shortage} (missing: ${who || 'none'}). ${meanwhile}`;
-    throw new HearsayError('QuorumNotReached', text, facts);
+      off.length > 0 && countedCount - off.length < required
+        ? `${required} members are required, but only ${countedCount - off.length} of ${countedCount} can be on`
+        : acknowledged.length < required
+          ? `Only ${acknowledged.length} of ${required} required members answered in time`
+          : missing.length === 0 || this.#replica.spaceName === undefined
+            ? 'The members have answered, but not all of their data has arrived in time'
+            : 'The holders are changing, and too few of the old or the new ones answered in time';
+    const available = countedCount - unlinkedCount;
+    const instead = off.length > 0 && available < required ? adviceOf(kind, available, countedCount) : '';
+    const text = `${shortage} (missing: ${who || 'none'}). ${meanwhile}${instead}`;
+    throw new HearsayError('QuorumNotReached', text, { ...facts, ...(off.length > 0 && { off, available }) });
+  }
+
+  /** The members that were shut down, and have given no sign of life since. Always empty in a named space and on a leaf. */
+  #switchedOff(): string[] {
+    if (this.#replica.spaceName !== undefined || this.ownCopies() === 0) return [];
+    const at = this.#parts.now();
+    const { switchedOff = [], unheard = [] } = this.#replica.freshness(at) ?? {};
+    if (switchedOff.length === 0) return [];
+    // A member may have started while this one was off, and discovery needs some seconds to find it.
+    const unsure = at.monoMs - this.#startMs < QUORUM_TIMEOUT_MS ? unheard.map(({ node }) => node) : [];
+    const stopped = this.#replica.status(at).members.filter(({ peer }) => peer?.seenAs === 'stopped');
+    return stopped.map(({ node }) => node).filter((node) => switchedOff.includes(node) && !unsure.includes(node));
+  }
+
+  /** Returns the members that are switched off, if `copies` cannot be reached without them. Otherwise none. */
+  #awaitedOff(copies: Level | null): string[] {
+    const members = this.memberCount;
+    if (copies === null || members === null) return [];
+    const spare = members - (countOf(copies, members) ?? 0);
+    // This runs for every request, and the rest is slow.
+    if (spare === members - 1 || this.#replica.memberLinkCount() + 1 + spare >= members) return [];
+    const off = this.#switchedOff();
+    return off.length > spare ? off : [];
   }
 
   // ---------------------------------------------------------------- waiting for events
@@ -235,7 +273,8 @@ export class Quorum {
   // ---------------------------------------------------------------- requests
 
   /**
-   * Resolves with the request's outcome, after `timeoutMs` at the latest. Throws the signal's reason, any error from
+   * Resolves with the request's outcome, after `timeoutMs` at the latest. A request for `copies` without a timeout
+   * does not wait for members that are switched off, because only its caller can know that they will return. Throws the signal's reason, any error from
    * `ask`, or the error with which the node closes or fails.
    */
   async #request(
@@ -247,13 +286,20 @@ export class Quorum {
     const beginMs = performance.now();
     let end: WaitEnd = 'ended';
     try {
+      const wait = (waitMs: number): Promise<Outcome> => {
+        checkOpen();
+        signal?.throwIfAborted();
+        const at = now();
+        const answer = this.#requests.wait(ask(at.monoMs + waitMs, at), { signal });
+        asked();
+        return answer;
+      };
       checkOpen();
-      signal?.throwIfAborted();
-      const at = now();
-      const request = ask(timeoutMs === undefined ? Number.POSITIVE_INFINITY : at.monoMs + timeoutMs, at);
-      const answer = this.#requests.wait(request, { signal });
-      asked();
-      const outcome = await answer;
+      const off = timeoutMs === undefined ? this.#awaitedOff(copies) : [];
+      for (const node of off) this.redial(node);
+      let outcome = await wait(timeoutMs ?? (off.length > 0 ? OFF_WAIT_MS : QUORUM_TIMEOUT_MS));
+      if (off.length > 0 && !outcome.isReached && this.#awaitedOff(copies).length === 0)
+        outcome = await wait(QUORUM_TIMEOUT_MS - OFF_WAIT_MS);
       end = outcome.isReached ? 'reached' : 'late';
       return outcome;
     } finally {
@@ -270,6 +316,12 @@ export class Quorum {
   end(error: HearsayError): void {
     this.#requests.rejectAll(error);
   }
+}
+
+function adviceOf(kind: 'write' | 'read', available: number, members: number): string {
+  const advice = ` To wait only for the members that are on, set ${kind === 'write' ? 'w' : 'r'} to ${available}.`;
+  if (available >= majorityOf(members)) return advice;
+  return `${advice} That is no majority, so ${kind === 'write' ? 'a quorum read may miss the write' : 'it may miss quorum writes'}.`;
 }
 
 /** `failure` is that of the write's own events. */

@@ -87,7 +87,7 @@ describe('a cluster of three', () => {
     await until(dan, ['status', '--json'], inSync);
     expect((await at(dan, 'get', 'x')).out).toBe('2\n');
     // Of four members, one of them dead, a quorum is three: it has to go.
-    expect((await at(ann, 'set', 'x', '3', '--w', 'all', '--timeout', '1s')).code).toBe(1);
+    expect((await at(ann, 'set', 'x', '3', '--w', 'all', '--timeout', '1s')).code).toBe(9);
     const { out } = await at(bob, 'members', '--json');
     expect(out).toContain(cem.node);
     expect((await at(bob, 'members', 'remove', cem.node)).code).toBe(0);

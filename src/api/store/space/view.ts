@@ -24,7 +24,7 @@ export interface WriteOptions {
   readonly w?: Level | undefined;
   /**
    * Maximum wait for `w`, in milliseconds, at least 1. The write then rejects with `QuorumNotReached` but is not
-   * undone. Default: 5,000.
+   * undone. Default: 5,000, or half a second if too many members are known to be switched off.
    */
   readonly timeoutMs?: number | undefined;
   readonly signal?: AbortSignal | undefined;

@@ -132,7 +132,7 @@ describe('three members', () => {
 
     const asked = ['--session', join(folder, 'session'), '--url'];
     const set = await run(['set', 'cup', 'tea', '--w', 'all', '--timeout', '50ms', ...asked, ann.address as string]);
-    expect(set).toMatchObject({ code: 1, err: expect.stringContaining('required members answered in time') });
+    expect(set).toMatchObject({ code: 9, err: expect.stringContaining('The write is kept') });
     expect(await run(['get', 'cup', ...asked, bob.address as string])).toMatchObject({ code: 0, out: 'tea\n' });
   });
 

@@ -177,7 +177,7 @@ describe('a cluster of three', () => {
       const missed = await at(ann, 'set', 'x', '2', '--w', 'all', '--timeout', '100ms');
       // On a busy machine bob may miss the deadline too.
       expect(missed).toMatchObject({
-        code: 1,
+        code: 9,
         err: expect.stringMatching(/\(missing: [^\n]*\bcem\b.*\[QuorumNotReached\]\n.*hearsay status/s),
       });
       expect(await at(ann, 'members', 'remove', 'ann')).toMatchObject({

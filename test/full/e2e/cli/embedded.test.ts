@@ -1,9 +1,10 @@
 /** The commands of the manual, on members that a program has opened. */
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { filesOf } from '../../../../src/app/files/index.ts';
 import { generateKey, type OpenOptions, type Store } from '../../../../src/index.ts';
+import { Mesh } from '../../../../src/runtime/mesh/mesh.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { run } from '../../../support/processes/cli-process.ts';
 import { afterEachTidy, openStore, temporaryDir } from '../../../support/stores.ts';
@@ -63,4 +64,31 @@ test('diff and find show what a person must look at', async () => {
   const { out, err } = await run(['find', 'conflicts', ...at(ann)]);
   expect(out).toBe('log/a\tcount\t2 by bob | 1 by ann\n');
   expect(err).toContain('1 conflict in 1 row or key');
+});
+
+test('a quorum does not wait for a member that is off, and a script can repeat its write', async () => {
+  const ann = await member('ann');
+  const bob = await member('bob', { join: [urlOf(ann)] });
+  const { node } = bob.status();
+  await eventually(() => ann.with({ w: 2 }).register('a').set(1));
+  await bob.close();
+  await eventually(() => expect(ann.status().freshness?.switchedOff).toEqual([node]));
+
+  const redial = vi.spyOn(Mesh.prototype, 'kick');
+  await expect(ann.with({ w: 'quorum' }).register('a').set(2)).rejects.toMatchObject({
+    message: expect.stringMatching(
+      /only 1 of 2 can be on \(missing: bob, switched off\).* set w to 1\. That is no majority/,
+    ),
+    facts: { isKept: true, off: [node], available: 1 },
+  });
+  expect(redial).toHaveBeenCalledWith(node);
+  redial.mockRestore();
+
+  const codeOf = async (line: string): Promise<unknown> => (await run([...line.split(' '), ...at(ann)])).code;
+  for (const _ of [1, 2]) expect(await codeOf('incr jobs --w quorum --timeout 50ms --operation-id 7')).toBe(9);
+  expect(ann.counter('jobs').get()).toBe(1);
+  expect(await codeOf('get jobs --r quorum --timeout 50ms')).toBe(6);
+  expect(await codeOf('list push log x x --w quorum --timeout 50ms --operation-id 8')).toBe(7);
+  for (const _ of [1, 2]) expect(await codeOf('list push log x x --operation-id 8')).toBe(0);
+  expect([...ann.list('log').values()]).toEqual(['x', 'x']);
 });

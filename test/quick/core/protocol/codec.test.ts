@@ -102,7 +102,16 @@ const messages: { readonly [K in Message['type']]: fc.Arbitrary<Extract<Message,
   held: fc.record({ type: type('held'), dots: bytes(), replaced: bytes() }),
   'given-up': fc.record({ type: type('given-up'), window: bytes(8) }),
   'rights-notes': fc.record({ type: type('rights-notes'), notes: bytes() }),
-  holds: fc.record({ type: type('holds'), dots: bytes(), node: bytesOrNone(16) }),
+  holds: fc.oneof(
+    fc.record({ type: type('holds'), dots: bytes(), node: bytesOrNone(16) }),
+    fc.record({
+      type: type('holds'),
+      dots: bytes(),
+      node: bytesOrNone(16),
+      route: bytesOrNone(32),
+      members: bytesOrNone(16),
+    }),
+  ),
   'alive-range': fc.record({
     type: type('alive-range'),
     start: bytes(),

@@ -119,6 +119,52 @@ describe('a read', () => {
   });
 });
 
+describe('a member that reaches others only through relays', () => {
+  const add = addToCounter(typed(keyPrefix('x'), 'counter'), 1);
+  const questionsIn = ({ sent }: World): number => sent.filter(({ message }) => message?.type === 'holds').length;
+
+  /** Five members that know each other, with only the links between these pairs. */
+  function linked(...pairs: string[]): { world: World; nodes: WireNode[] } {
+    const { world, nodes } = mesh(5);
+    for (const each of nodes) for (const link of [...each.links.keys()]) world.cut(link);
+    for (const [a, b] of pairs) world.connect(nodes[Number(a)] as WireNode, nodes[Number(b)] as WireNode);
+    world.run(2_000);
+    return { world, nodes };
+  }
+
+  it.each([
+    ['a star', ['01', '12', '13', '14']],
+    ['a chain', ['01', '12', '23', '34']],
+    ['a ring', ['01', '12', '23', '34', '40']],
+  ])('counts their copies in %s', (_, pairs) => {
+    const { world, nodes } = linked(...pairs);
+    const [first] = nodes as [WireNode];
+    const all = first.replica.awaitCopies(first.replica.write([add], world.now()), 'all', Infinity, world.now());
+    world.run(3_000);
+    expect(outcomeOf(first, all)).toMatchObject({ isReached: true, missing: [] });
+  });
+
+  it('counts no member that lacks the write, and its questions end with its wait', () => {
+    const { world, nodes } = linked('01', '12', '23', '31');
+    const [first, , , , away] = nodes as [WireNode, WireNode, WireNode, WireNode, WireNode];
+    const dots = first.replica.write([add], world.now());
+    const all = first.replica.awaitCopies(dots, 'all', world.now().monoMs + 3_000, world.now());
+    world.run(4_000);
+    expect(outcomeOf(first, all)).toMatchObject({ isReached: false, missing: [away.replica.node] });
+    const count = questionsIn(world);
+    world.run(10_000);
+    expect(questionsIn(world)).toBe(count);
+  });
+
+  it('asks nobody if the missing member is down for everyone', () => {
+    const { world, nodes } = linked('01', '02', '03', '12', '13', '23');
+    const [first] = nodes as [WireNode];
+    first.replica.awaitCopies(first.replica.write([add], world.now()), 'all', Infinity, world.now());
+    world.run(3_000);
+    expect(questionsIn(world)).toBe(0);
+  });
+});
+
 describe('[leaf-counts] a leaf with one link', () => {
   function behindOne(): { world: World; entry: WireNode; far: WireNode; leaf: WireNode; link: LinkId } {
     const { world, nodes } = mesh(3);
