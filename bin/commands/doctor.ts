@@ -14,15 +14,16 @@ import type { NodeOptions } from '../access/source.ts';
 import { randomBytes } from 'node:crypto';
 import { createSocket } from 'node:dgram';
 import { existsSync, rmSync, statfsSync, writeFileSync } from 'node:fs';
-import { createServer, isIPv4 } from 'node:net';
-import { networkInterfaces } from 'node:os';
+import { once } from 'node:events';
+import { createConnection, createServer, isIPv4 } from 'node:net';
 import { join, resolve } from 'node:path';
-import type { Status } from '../../src/api/client/index.ts';
+import { isConnected, othersOf } from '../../src/api/diagnosis/contact.ts';
+import type { Member, Status } from '../../src/api/client/index.ts';
 import { calmText, diagnose, type NodeFacts } from '../../src/api/diagnosis/diagnosis.ts';
 import { bad, type Finding, type Found, good, skipped, warning } from '../../src/api/diagnosis/finding.ts';
 import { isCutOff } from '../../src/api/diagnosis/network.ts';
 import { shownStatus } from '../../src/api/diagnosis/shown-status.ts';
-import { networkAddressesOf } from '../../src/platform/discovery/addresses.ts';
+import { listInterfaces, networkAddressesOf } from '../../src/platform/discovery/addresses.ts';
 import { diskSpaceIn, isFull, shortageAt } from '../../src/platform/storage/disk-space.ts';
 import { incompatibilityOf } from '../../src/platform/transport/hyperswarm-package.ts';
 import { HearsayError, loadKey, nearby } from '../../src/index.ts';
@@ -72,7 +73,7 @@ export async function doctor({ json, dir, lan, verbose, ...options }: DoctorOpti
     ['swarm', () => diagnosed('swarm')],
     ['node', async () => (status === null ? [await checkAbsence(refusal, options.url)] : diagnosed('node'))],
     ['clocks', () => diagnosed('clocks')],
-    ['members', () => diagnosed('members')],
+    ['members', async () => [...diagnosed('members'), ...(status && isHere ? await checkPorts(status) : [])]],
     ['agreement', () => diagnosed('agreement')],
     ['spaces', () => diagnosed('spaces')],
     ['backups', () => diagnosed('backups')],
@@ -304,6 +305,42 @@ function checkPort(url: string): Promise<Found> {
 
 // ---------------------------------------------------------------- the network
 
+/** Long enough for one lost packet. */
+const CONNECT_MS = 2_000;
+
+/**
+ * Finds the members that sync only because they have dialled this node. Its status cannot show that, because it does not
+ * dial a member that is connected. In a swarm, members are expected to be behind NAT.
+ */
+async function checkPorts({ members, peers, role }: Status): Promise<Found[]> {
+  if (role !== 'member' || peers.swarmConnections !== null) return [];
+  const check = async ({ name, addresses }: Member): Promise<Found[]> => {
+    const urls = addresses.filter((each) => URL.canParse(each)).map((each) => new URL(each));
+    const remote = urls.filter(({ hostname }) => !isLoopbackHost(hostname));
+    if (remote.length === 0 || (await Promise.all(remote.map(canConnect))).includes(true)) return [];
+    return [
+      warning(
+        `${oneLine(name)} lets no connection in at ${remote.map(({ host }) => oneLine(host)).join(', ')}.`,
+        'It syncs only with the members that it can dial, and devices cannot reach it. Allow the port in its firewall, or correct its --address.',
+      ),
+    ];
+  };
+  return (await Promise.all(othersOf(members).filter(isConnected).map(check))).flat();
+}
+
+async function canConnect({ hostname, port, protocol }: URL): Promise<boolean> {
+  const host = hostname.replace(/^\[|\]$/g, '');
+  const socket = createConnection({ host, port: Number(port) || (/^(https|wss):/.test(protocol) ? 443 : 80) });
+  try {
+    await once(socket, 'connect', { signal: AbortSignal.timeout(CONNECT_MS) });
+    return true;
+  } catch {
+    return false;
+  } finally {
+    socket.destroy();
+  }
+}
+
 const MDNS_GROUP = '224.0.0.251';
 const MDNS_PORT = 5353;
 /** Local multicast is immediate. This timeout allows for a busy machine. */
@@ -311,7 +348,9 @@ const MULTICAST_TIMEOUT_MS = 1_500;
 
 /** Sends a query to the mDNS group from each address of this machine, and checks that it is received. */
 async function checkMulticast(status: Status | null): Promise<Found[]> {
-  const addresses = networkAddressesOf(networkInterfaces()).filter(isIPv4);
+  const interfaces = listInterfaces();
+  if (interfaces === undefined) return [skipped('This machine does not let programs list its network interfaces.')];
+  const addresses = networkAddressesOf(interfaces).filter(isIPv4);
   if (addresses.length === 0) return [skipped('This machine has no IPv4 network address.')];
   const found = await Promise.all(
     addresses.map(async (address) => multicastFinding(address, await isMulticastReceived(address))),

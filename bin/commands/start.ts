@@ -9,13 +9,12 @@
  * does not exit, because a supervisor would restart it immediately and reads would be lost too.
  */
 import { existsSync, statSync } from 'node:fs';
-import { networkInterfaces } from 'node:os';
 import { resolve } from 'node:path';
 import { type Backend, open, type OpenOptions, type Sighting, type Store } from '../../src/index.ts';
 import { networkProblemsOf } from '../../src/api/diagnosis/network.ts';
 import { shownStatus } from '../../src/api/diagnosis/shown-status.ts';
 import { OWNER_FILE, readOwnerToken } from '../../src/platform/auth/owner.ts';
-import { reachableHosts } from '../../src/platform/discovery/addresses.ts';
+import { listInterfaces, reachableHosts } from '../../src/platform/discovery/addresses.ts';
 import { PORT_DEFAULT } from '../input/arguments.ts';
 import { parseNodeUrl } from '../access/client.ts';
 import { harmless } from '../output/controls.ts';
@@ -367,12 +366,12 @@ function warnOfOtherClusters(store: Store, logger: Logger): void {
 const urlsOf = (store: Store, { host, tlsCert }: Settings): string[] =>
   store.port === undefined
     ? []
-    : reachableHosts(host, networkInterfaces()).map((each) => urlOf(each, store.port ?? 0, tlsCert !== undefined));
+    : reachableHosts(host, listInterfaces()).map((each) => urlOf(each, store.port ?? 0, tlsCert !== undefined));
 
 /** Returns the console's URL at the node's first address, or null if the console is off. */
 function consoleUrl(store: Store, options: Settings): string | null {
   const port = store.consolePort;
-  const [host = options.host] = reachableHosts(options.host, networkInterfaces());
+  const [host = options.host] = reachableHosts(options.host, listInterfaces());
   return port === undefined ? null : `${urlOf(host, port, options.tlsCert !== undefined)}/ui/`;
 }
 
@@ -391,7 +390,7 @@ function consoleRows(store: Store, options: Settings, { key }: Credentials, wher
 
 /** Returns the URL for Redis clients at the node's first address. */
 function redisUrl(store: Store, options: Settings): string {
-  const [host = options.host] = reachableHosts(options.host, networkInterfaces());
+  const [host = options.host] = reachableHosts(options.host, listInterfaces());
   return urlOf(host, store.redisPort ?? 0, options.tlsCert !== undefined).replace(/^http/, 'redis');
 }
 

@@ -11,6 +11,8 @@ import { isSwitchedOff } from './freshness.ts';
 
 /** Why this node cannot sync with another. */
 export type Cause =
+  /** This machine does not let the node open a connection. */
+  | 'local'
   /** Links open, but no data crosses them. */
   | 'stalled'
   /** It answers, and refuses this node. */
@@ -49,7 +51,7 @@ export type Contact =
   | 'relayed'
   | Cause;
 
-/** The system's and the dialler's codes (`TargetStatus.failedAt`). Any other code means `untrusted` or `failing`. */
+/** The system's and the dialler's codes (`TargetStatus.failedAt`). Any other code means `local`, `untrusted` or `failing`. */
 const CAUSE_OF_CODE: Readonly<Record<string, Cause>> = {
   NoAnswer: 'frozen',
   ECONNREFUSED: 'not listening',
@@ -64,6 +66,27 @@ const CAUSE_OF_CODE: Readonly<Record<string, Cause>> = {
   EAI_AGAIN: 'no route',
 };
 
+/** The errors that a dial gets from its own machine, each with the problem and the advice. */
+export const LOCAL_ERRORS: Readonly<Record<string, readonly [problem: string, todo: string]>> = {
+  EMFILE: [
+    'it has reached its limit of open files',
+    'Raise the limit (ulimit -n, LimitNOFILE), or close files and sockets.',
+  ],
+  ENFILE: ['this machine has too many open files', 'Find the program that holds them, or raise fs.file-max.'],
+  EACCES: ['this machine forbids it', "Allow the program in this machine's firewall, sandbox and routing rules."],
+  EPERM: ['this machine forbids it', "Allow the program in this machine's firewall, sandbox and routing rules."],
+  EADDRNOTAVAIL: ['this machine has no free port or address', 'Find the program that holds many connections.'],
+  ENOBUFS: ['this machine has no memory for sockets', 'Free some memory, or close connections.'],
+  ENOMEM: ['this machine has no memory for sockets', 'Free some memory, or close connections.'],
+};
+
+function causeOf(code: string, address: string): Cause {
+  // A machine without IPv6 fails like this for every IPv6 address.
+  if (code === 'EADDRNOTAVAIL' && address.includes('[')) return 'no route';
+  if (Object.hasOwn(LOCAL_ERRORS, code)) return 'local';
+  return CAUSE_OF_CODE[code] ?? (TLS_CODE.test(code) ? 'untrusted' : 'failing');
+}
+
 /** OpenSSL's reasons to reject a certificate, Node's own checks, and a handshake with a server that does not speak TLS. */
 export const TLS_CODE = /CERT|^ERR_(TLS|SSL)_|^UNABLE_TO_|^INVALID_(CA|PURPOSE)$|^EPROTO$/;
 
@@ -75,6 +98,7 @@ const BY_EVIDENCE: readonly Cause[] = [
   'not listening',
   'moved',
   'silent',
+  'local',
   'no route',
   'no address',
 ];
@@ -88,6 +112,7 @@ export interface DialFailure {
   readonly cause: Cause;
   /** The address that gives the evidence, if any. */
   readonly address: string | undefined;
+  readonly code?: string;
 }
 
 export const targetOf = ({ peers }: Status, node: string): Target | undefined =>
@@ -100,10 +125,7 @@ export function dialFailureOf(target: Target | undefined): DialFailure | null {
   if (typeof refusal === 'string') return { cause: 'refused', address: addresses[0] };
   const [best] = failedAt
     .filter(({ code }) => code !== 'Duplicate')
-    .map(({ address, code }) => ({
-      address,
-      cause: CAUSE_OF_CODE[code] ?? (TLS_CODE.test(code) ? 'untrusted' : 'failing'),
-    }))
+    .map(({ address, code }) => ({ address, code, cause: causeOf(code, address) }))
     .toSorted((a, b) => BY_EVIDENCE.indexOf(a.cause) - BY_EVIDENCE.indexOf(b.cause));
   return best ?? (addresses.length === 0 && failures > 0 ? { cause: 'no address', address: undefined } : null);
 }
@@ -123,6 +145,8 @@ export function contactOf(status: Status, member: Member): Contact {
   if (isConnected(member)) return 'connected';
   const target = targetOf(status, node);
   const cause = dialFailureOf(target)?.cause;
+  // This node could not tell whether the member has started again.
+  if (cause === 'local') return cause;
   const isStopped = peer?.seenAs === 'stopped';
   if (cause === undefined && peer?.failedLinks && !isStopped) return 'stalled';
   // These show that it runs, whatever was last known of it. But a proxy accepts connections for a member that has stopped.

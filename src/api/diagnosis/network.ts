@@ -16,6 +16,7 @@ import {
   dialFailureOf,
   isAnnounced,
   isConnected,
+  LOCAL_ERRORS,
   othersOf,
   targetOf,
 } from './contact.ts';
@@ -32,10 +33,16 @@ interface Group {
   readonly at: string;
   /** The first node's latest error. */
   readonly error: string;
+  /** The code of the failed dial that gives the evidence for the first node. */
+  readonly code: string;
 }
 
 /** The problem and the advice for each cause. Findings about members are listed in the order of these properties. */
 const WORDS: Readonly<Record<Cause, (group: Group) => readonly [text: string, todo: string]>> = {
+  local: ({ names, code }) => {
+    const [problem, todo = ''] = LOCAL_ERRORS[code] ?? [];
+    return [`This node cannot dial ${names}: ${problem} (${code})`, todo];
+  },
   stalled: ({ names }) => [
     `Connections with ${names} open, but no data crosses them`,
     'The network probably drops large packets, as a VPN with a wrong MTU does. Lower the MTU of that interface on both machines.',
@@ -248,6 +255,7 @@ function groupOf(names: readonly string[], target: Target | undefined, { quote }
     word: (one, many) => (names.length === 1 ? one : many),
     at: host === undefined || host === names[0] ? '' : ` at ${quote(host)}`,
     error: quote(errorOf(target)),
+    code: dialFailureOf(target)?.code ?? '',
   };
 }
 

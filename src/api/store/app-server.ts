@@ -9,9 +9,8 @@
  */
 import { X509Certificate } from 'node:crypto';
 import { isIP } from 'node:net';
-import { networkInterfaces } from 'node:os';
 import { appReportOf, setAppReport } from '../../core/cluster/web-app.ts';
-import { type Interfaces, lanAddressesOf, links6Of } from '../../platform/discovery/addresses.ts';
+import { lanAddressesOf, links6Of, listInterfaces } from '../../platform/discovery/addresses.ts';
 import type { LanAddress } from '../../platform/discovery/contract.ts';
 import type { NameMembers, SharedName } from '../../platform/discovery/shared-name.ts';
 import { idleTimers } from '../../platform/system/timers.ts';
@@ -63,7 +62,7 @@ export async function startAppServer(parts: AppServerParts): Promise<() => Promi
   let isStopped = false;
 
   const refresh = (): void => {
-    const current = interfaces();
+    const current = listInterfaces() ?? {};
     const addresses = lanAddressesOf(where.host, current);
     responder?.update({ ...nameMembersOf(node, name, addresses), links6: links6Of(current) });
     const mdns = responder && name !== null ? { name, ...responder.status } : null;
@@ -151,15 +150,6 @@ const hostOf = (url: string): string => new URL(url).hostname.replace(/^\[|\]$/g
 function pageUrlOf(address: string): string {
   const { origin, pathname } = new URL(address.replace(/^ws/i, 'http'));
   return `${origin}${pathname.replace(/(\/v1\/sync|\/)$/, '')}/`;
-}
-
-/** Some sandboxes forbid listing the interfaces. */
-function interfaces(): Interfaces {
-  try {
-    return networkInterfaces();
-  } catch {
-    return {};
-  }
 }
 
 /** Returns a function that calls `compute` only when its argument has changed. */

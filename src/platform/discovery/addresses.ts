@@ -5,11 +5,20 @@
  * cannot carry. Link-local IPv4 addresses (169.254.…) are kept, because two laptops joined by a cable have no others.
  */
 import { BlockList, isIPv4, isIPv6 } from 'node:net';
-import type { NetworkInterfaceInfo } from 'node:os';
+import { type NetworkInterfaceInfo, networkInterfaces } from 'node:os';
 import type { LanAddress } from './contract.ts';
 
 /** The result of `os.networkInterfaces()`. */
 export type Interfaces = Readonly<Record<string, readonly NetworkInterfaceInfo[] | undefined>>;
+
+/** Returns this machine's interfaces, or undefined if it forbids listing them, as Android and some sandboxes do. */
+export function listInterfaces(): Interfaces | undefined {
+  try {
+    return networkInterfaces();
+  } catch {
+    return undefined;
+  }
+}
 
 /** The most addresses to announce. Any more usually belong to bridges and tunnels that peers cannot reach. */
 export const OWN_URLS_MAX = 16;
@@ -19,16 +28,22 @@ export const OWN_URLS_MAX = 16;
  * same address on `docker0`, so another machine that dials it reaches itself. A bridge such as `br0` is usually the LAN.
  */
 const HOST_ONLY =
-  /^(docker|br-[\da-f]{12}$|virbr|lx[cd]br|incusbr|podman|cni|vboxnet|vmnet|bridge1\d\d$|vEthernet \((WSL|Default Switch)|VirtualBox|VMware)/;
+  /^(docker|br-[\da-f]{8,}$|veth[\da-f]{7}|hassio|virbr|lx[cd]br|incusbr|podman|cni|vboxnet|vmnet|bridge1\d\d$|vEthernet \((WSL|Default Switch)|VirtualBox|VMware)/;
+
+/** Leaves out loopback, and the networks of this machine's own containers and virtual machines. */
+export const outwardInterfacesOf = (interfaces: Interfaces = {}): [name: string, infos: NetworkInterfaceInfo[]][] =>
+  Object.entries(interfaces).flatMap(([name, infos = []]) =>
+    HOST_ONLY.test(name) ? [] : [[name, infos.filter(({ internal }) => !internal)]],
+  );
 
 /** VPNs. Only the machines on the same VPN reach these addresses. */
 const TUNNEL = /^(u?tun|tap|wg|tailscale|zt|vpn|ppp)/i;
 
 /** Returns the addresses at which other machines may reach this one, the likeliest first. */
-export function networkAddressesOf(interfaces: Interfaces): string[] {
-  const ranked = Object.entries(interfaces).flatMap(([name, infos = []]) =>
+export function networkAddressesOf(interfaces: Interfaces | undefined): string[] {
+  const ranked = outwardInterfacesOf(interfaces).flatMap(([name, infos]) =>
     infos
-      .filter(({ address, internal }) => !internal && !HOST_ONLY.test(name) && !isLinkLocal6(address))
+      .filter(({ address }) => !isLinkLocal6(address))
       .map(({ address }) => ({ address, rank: rankOf(name, address) })),
   );
   return [...new Set(ranked.toSorted((one, other) => one.rank - other.rank).map(({ address }) => address))];
@@ -37,6 +52,8 @@ export function networkAddressesOf(interfaces: Interfaces): string[] {
 /** IPv4 goes first, because it works on most networks. An interface that got no address from DHCP has a link-local one. */
 function rankOf(name: string, address: string): number {
   if (address.startsWith('169.254.')) return 4;
+  // Docker's address on a bridge that its user has named. It stays, because this machine may be a real gateway.
+  if (/^172\.(1[7-9]|2\d|3[01])\.0\.1$/.test(address)) return 5;
   return (isIPv4(address) ? 0 : 2) + (TUNNEL.test(name) ? 1 : 0);
 }
 
@@ -44,14 +61,14 @@ function rankOf(name: string, address: string): number {
  * Returns the hosts at which a server that listens on `host` is reached, best first. A wildcard (`0.0.0.0` for IPv4, `::`
  * for both) expands to the network addresses, or to loopback if there are none. Any other host is used as it is.
  */
-export function reachableHosts(host: string, interfaces: Interfaces): string[] {
+export function reachableHosts(host: string, interfaces: Interfaces | undefined): string[] {
   if (host !== '0.0.0.0' && host !== '::') return [host];
   const addresses = networkAddressesOf(interfaces).filter((address) => host === '::' || isIPv4(address));
   return addresses.length === 0 ? ['127.0.0.1'] : addresses;
 }
 
 /** Returns the URLs that a node advertises if it listens on `host` and `port`. */
-export const ownUrls = (host: string, port: number, isTls: boolean, interfaces: Interfaces): string[] =>
+export const ownUrls = (host: string, port: number, isTls: boolean, interfaces: Interfaces | undefined): string[] =>
   reachableHosts(host, interfaces)
     .filter((each) => !isLinkLocal6(each))
     .slice(0, OWN_URLS_MAX)
@@ -60,8 +77,8 @@ export const ownUrls = (host: string, port: number, isTls: boolean, interfaces: 
 /** Returns the IPv4 addresses, except loopback, at which a node that listens on `host` accepts connections. */
 export function lanAddressesOf(host: string, interfaces: Interfaces): LanAddress[] {
   const isWildcard = host === '0.0.0.0' || host === '::';
-  return Object.values(interfaces)
-    .flatMap((infos) => infos ?? [])
+  return (isWildcard ? outwardInterfacesOf(interfaces) : Object.entries(interfaces))
+    .flatMap(([, infos = []]) => infos)
     .filter(({ address, family, internal }) => family === 'IPv4' && !internal && (isWildcard || address === host))
     .slice(0, OWN_URLS_MAX)
     .map(({ address, cidr }) => ({ address, subnet: subnetOf(address, Number(cidr?.split('/')[1] ?? 32)) }));

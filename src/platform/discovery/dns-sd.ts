@@ -16,7 +16,7 @@
  */
 import { isIPv4 } from 'node:net';
 import type { ResponseOutgoingPacket } from 'multicast-dns';
-import { type Interfaces, isDiallable, urlOf } from './addresses.ts';
+import { type Interfaces, isDiallable, urlOf, outwardInterfacesOf } from './addresses.ts';
 import { ANNOUNCED_NAME_CHARS_MAX, type Announcement, type Sighting } from './contract.ts';
 
 export const SERVICE_NAME = '_hearsay._tcp.local';
@@ -55,14 +55,14 @@ export const hostOf = (node: string): string => `hearsay-${node}.local`;
 export type Answer = ResponseOutgoingPacket['answers'][number];
 
 /** Returns the records of a node on a machine with these interfaces. */
-export function announcedRecords(announcement: Announcement, interfaces: Interfaces): Answer[] {
+export function announcedRecords(announcement: Announcement, interfaces: Interfaces | undefined): Answer[] {
   const { node, port } = announcement;
   const [instance, host] = [`${node}.${SERVICE_NAME}`, hostOf(node)];
   const texts = Object.entries(textOf(announcement)).map(([key, value]) => `${key}=${value}`);
   // A tunnel has no hardware address.
-  const addresses = Object.values(interfaces)
-    .flatMap((infos = []) => infos)
-    .filter(({ internal, mac }) => !internal && mac !== '00:00:00:00:00:00');
+  const addresses = outwardInterfacesOf(interfaces)
+    .flatMap(([, infos]) => infos)
+    .filter(({ mac }) => mac !== '00:00:00:00:00:00');
   return [
     { name: SERVICE_NAME, type: 'PTR', ttl: 28_800, data: instance },
     { name: instance, type: 'SRV', ttl: 120, data: { port, target: host } },

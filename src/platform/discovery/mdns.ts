@@ -14,11 +14,12 @@
  * *and* zone, and would mostly find link-local addresses, which a URL cannot express (addresses.ts). IPv6 addresses are
  * still used if an announcement sent over IPv4 lists them.
  */
+import { isIPv4 } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import { processTimers, type Timers } from '../system/timers.ts';
 import { permissionHint } from '../system/network-reason.ts';
-import { fingerprintOf, type Interfaces } from './addresses.ts';
+import { fingerprintOf, type Interfaces, networkAddressesOf } from './addresses.ts';
 import type { Announcement, Discovery, DiscoveryOptions, DiscoveryStatus, Sighting } from './contract.ts';
 import { readPacket } from './dns-sd.ts';
 import { type OpenResponder, openResponder, type Responder } from './responder.ts';
@@ -77,6 +78,8 @@ class Mdns implements Discovery {
   readonly #open: OpenResponder;
   readonly #sightings = new Sightings();
   #sockets: InterfaceSocket[] = [];
+  /** This machine's addresses on the networks of its containers, if it is also on a LAN. */
+  #hostOnly: readonly string[] = [];
   #announcement: Announcement | null = null;
   #fingerprint: string;
   #pollTimer: unknown;
@@ -145,7 +148,9 @@ class Mdns implements Discovery {
 
   /** Opens a socket for each current address. The previous sockets must already be closed. */
   #openAll(interfaces: Interfaces): void {
-    this.#sockets = addressesOf(interfaces).map((address) => this.#openAt(address));
+    const [addresses, outward] = [addressesOf(interfaces), networkAddressesOf(interfaces).filter(isIPv4)];
+    this.#hostOnly = outward.length === 0 ? [] : addresses.filter((address) => !outward.includes(address));
+    this.#sockets = addresses.map((address) => this.#openAt(address));
     this.#restartQueries();
   }
 
@@ -236,6 +241,8 @@ class Mdns implements Discovery {
 
   #onResponse(packet: unknown, from: string): void {
     if (this.#stopped !== undefined) return;
+    // Another node on this machine announces itself on the LAN too, with an address that is of use to others.
+    if (this.#hostOnly.includes(from)) return;
     const { sightings, goodbyes, refused } = readPacket(packet, from);
     this.#refused += refused;
     for (const node of goodbyes) if (this.#sightings.goodbye(node)) this.#options.events.gone(node);
@@ -277,10 +284,9 @@ class Mdns implements Discovery {
 }
 
 function addressesOf(interfaces: Interfaces): string[] {
-  const infos = Object.values(interfaces).flatMap((each) => each ?? []);
-  const addresses = infos
-    .filter(({ family, internal }) => family === 'IPv4' && !internal)
-    .map(({ address }) => address);
+  const all = Object.values(interfaces).flatMap((each = []) => each.filter(({ internal }) => !internal));
+  // The LAN goes first, because a machine can have more networks for containers than there are responders.
+  const addresses = [...networkAddressesOf(interfaces), ...all.map(({ address }) => address)].filter(isIPv4);
   return addresses.length === 0 ? ['127.0.0.1'] : [...new Set(addresses)].slice(0, RESPONDERS_MAX);
 }
 

@@ -9,9 +9,9 @@
  *   no multicast to it.
  */
 import { createSocket } from 'node:dgram';
-import { networkInterfaces } from 'node:os';
 import multicastDns from 'multicast-dns';
 import type { Announcement } from './contract.ts';
+import { listInterfaces } from './addresses.ts';
 import { announcedRecords, type Answer, type Question, responseTo, SERVICE_NAME } from './dns-sd.ts';
 
 /** Packets get lost, so an announcement is repeated. The pause triples each time (RFC 6762 §8.3). */
@@ -140,7 +140,7 @@ function open(address: string, port: number, events: ResponderEvents): Responder
   return {
     announce(announcement) {
       attempt(() => {
-        records = announcedRecords(announcement, networkInterfaces());
+        records = announcedRecords(announcement, listInterfaces());
         repeat(REPEAT_MS.first);
       });
     },

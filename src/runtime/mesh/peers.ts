@@ -11,9 +11,8 @@
  */
 import { isRevoked } from '../../core/cluster/revocations.ts';
 import { unhex } from '../../core/protocol/terms.ts';
-import { networkInterfaces } from 'node:os';
 import type { Config } from '../options/options.ts';
-import { networkAddressesOf, ownUrls } from '../../platform/discovery/addresses.ts';
+import { listInterfaces, networkAddressesOf, ownUrls } from '../../platform/discovery/addresses.ts';
 import type { Discovery, Sighting } from '../../platform/discovery/contract.ts';
 import { type Machine, watchMachine } from '../../platform/discovery/machine.ts';
 import { Seeker } from '../../platform/discovery/seeker.ts';
@@ -297,7 +296,7 @@ export class Peers implements Network {
     const listening = this.#listening;
     if (listening === null || this.#isStopped) return;
     const { host, port, isTls } = listening;
-    const urls = addresses ?? ownUrls(host, port, isTls, networkInterfaces());
+    const urls = addresses ?? ownUrls(host, port, isTls, listInterfaces());
     this.mesh.setOwnAddresses(urls);
     if (role === 'member') this.#node.announce(urls);
     if (keyring !== null) {

@@ -6,8 +6,8 @@ import { filesOf } from '../../../../src/app/files/index.ts';
 import { generateKey, type OpenOptions, type Store } from '../../../../src/index.ts';
 import { Mesh } from '../../../../src/runtime/mesh/mesh.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { run } from '../../../support/processes/cli-process.ts';
-import { afterEachTidy, openStore, temporaryDir } from '../../../support/stores.ts';
+import { run, startNode } from '../../../support/processes/cli-process.ts';
+import { afterEachTidy, later, openStore, temporaryDir } from '../../../support/stores.ts';
 
 afterEachTidy();
 
@@ -91,4 +91,13 @@ test('a quorum does not wait for a member that is off, and a script can repeat i
   expect(await codeOf('list push log x x --w quorum --timeout 50ms --operation-id 8')).toBe(7);
   for (const _ of [1, 2]) expect(await codeOf('list push log x x --operation-id 8')).toBe(0);
   expect([...ann.list('log').values()]).toEqual(['x', 'x']);
+});
+
+test('a node starts, and doctor runs, where interfaces cannot be listed', async () => {
+  const denial = `import os from 'node:os'; import { syncBuiltinESMExports } from 'node:module';
+    os.networkInterfaces = () => { throw new Error('EACCES'); }; syncBuiltinESMExports();`;
+  const env = { NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(denial)}` };
+  const node = await startNode(['--dir', temporaryDir()], { env });
+  later(() => node.stop());
+  expect(await run(['doctor', '--url', node.url], { env })).toMatchObject({ code: 0 });
 });

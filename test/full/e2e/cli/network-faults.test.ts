@@ -203,6 +203,13 @@ const FAULTS: Record<string, Situation> = {
     },
     cure: ({ bob }) => bob.start('--lan --name pi'),
   },
+  'its own machine forbids a node to dial': {
+    begin: ({ ann, bob }) => found([ann, bob], joining(ann)),
+    async cause({ ann }) {
+      await ann.must('ip route add prohibit 10.77.0.2/32');
+    },
+    sides: { ann: { says: /^This node cannot dial bob: this machine forbids it \(EACCES\)/, advises: /firewall/ } },
+  },
   'firewalls block the port': {
     begin: ({ ann, bob }) => found([ann, bob]),
     cause: ({ ann, bob }) =>
@@ -296,13 +303,6 @@ const HEALTHY: Record<string, Situation> = {
       ann: { says: /^bob and cem seem to be switched off \(last seen/, state: 'calm', without: ['bob', 'cem'] },
     },
   },
-  'a member is behind a firewall, and dials out': {
-    async begin({ ann, bob }) {
-      await bob.must('iptables -A INPUT -i eth0 -p tcp --syn -j DROP');
-      await found([ann, bob], joining(ann));
-    },
-    sides: { ann: CALM, bob: CALM },
-  },
   'a machine has got a new address': {
     async cause({ house, cem }) {
       await house.lan.setAddress('cem', '10.77.0.33');
@@ -390,6 +390,16 @@ describe.skipIf(!canRun).concurrent('diagnosis', () => {
     if (cure === undefined) return;
     await cure(trio);
     for (const [machine] of pairs) await checkCommands(machine, CALM, trio);
+  });
+
+  test('doctor names a member that is behind a firewall, although it dials out', async (context) => {
+    const { ann, bob } = await trioFor(context);
+    await bob.must('iptables -A INPUT -i eth0 -p tcp --syn -j DROP');
+    await found([ann, bob], joining(ann));
+    await eventually(async () =>
+      expect(await ann.must('hearsay doctor')).toMatch(/^! +members +bob lets no connection in at 10\.77\.0\.2:7717\./),
+    );
+    expect(await bob.must('hearsay doctor')).not.toMatch(/^!/m);
   });
 
   test('a long sync over a slow line that loses packets raises no alarm at any time', async (context) => {

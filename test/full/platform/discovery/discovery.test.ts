@@ -8,6 +8,8 @@ import {
   fingerprintOf,
   type Interfaces,
   isDiallable,
+  lanAddressesOf,
+  networkAddressesOf,
   OWN_URLS_MAX,
   ownUrls,
 } from '../../../../src/platform/discovery/addresses.ts';
@@ -530,6 +532,19 @@ describe('own addresses', () => {
     const urls = ownUrls('0.0.0.0', 1, false, { usb0: [address('169.254.0.9')], ...all });
     expect(urls.map((url) => new URL(url).hostname)).toEqual(['10.0.0.5', '10.0.0.6', '10.0.0.4', '169.254.0.9']);
     expect(ownUrls('0.0.0.0', 1, false, { docker0: all['docker0'] })).toEqual(['http://127.0.0.1:1']);
+  });
+
+  test('any number of Docker networks are neither announced nor ahead of the LAN', () => {
+    const bridges = Array.from({ length: 20 }, (_, i) => [`br-${1e11 + i}`, [address(`192.168.${16 + i}.1`)]]);
+    const all: Interfaces = {
+      ...Object.fromEntries(bridges),
+      named: [address('172.18.0.1')],
+      eth0: [address('10.0.0.5')],
+    };
+    expect(networkAddressesOf(all)).toEqual(['10.0.0.5', '172.18.0.1']);
+    expect(lanAddressesOf('0.0.0.0', all).map((each) => each.address)).toEqual(['172.18.0.1', '10.0.0.5']);
+    const announcement = { port: 1, isTls: false, tag: 'tag', node: 'a'.repeat(32), name: 'nas', version: 1 };
+    expect(JSON.stringify(announcedRecords(announcement, all))).not.toContain('192.168.');
   });
 
   test('only a change of externally reachable addresses counts as a change', () => {
