@@ -155,7 +155,7 @@ const isOutside = (url: string): boolean => !isLoopbackHost(new URL(url).hostnam
 
 const outOfReach = (): Failure =>
   new Failure(EXIT.failed, 'AddressUnavailable', 'Other machines cannot reach this node.', {
-    hint: 'Restart it with --lan or --host 0.0.0.0 (in a program, the options lan or listen.host). Behind a proxy, pass the URL of the proxy with --address instead.',
+    hint: 'Restart it with --lan or --host 0.0.0.0 (in a program, the option listen.host). Behind a proxy, pass the URL of the proxy with --address instead.',
   });
 
 export async function inviteToApp({ dir, json, qr, name, ...options }: InviteOptions): Promise<void> {

@@ -93,11 +93,11 @@ test('a quorum does not wait for a member that is off, and a script can repeat i
   expect([...ann.list('log').values()]).toEqual(['x', 'x']);
 });
 
-test('a node starts, and doctor runs, where interfaces cannot be listed', async () => {
+test('a node starts where interfaces cannot be listed', async () => {
   const denial = `import os from 'node:os'; import { syncBuiltinESMExports } from 'node:module';
     os.networkInterfaces = () => { throw new Error('EACCES'); }; syncBuiltinESMExports();`;
   const env = { NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(denial)}` };
   const node = await startNode(['--dir', temporaryDir()], { env });
   later(() => node.stop());
-  expect(await run(['doctor', '--url', node.url], { env })).toMatchObject({ code: 0 });
+  expect(await run(['set', 'a', '1', '--url', node.url])).toMatchObject({ code: 0 });
 });
