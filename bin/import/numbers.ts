@@ -36,6 +36,8 @@ export function numberReader({ cells, mayGroup, decimal, isAmount }: NumberColum
     }
     const mark = decimal ?? (currency === undefined ? undefined : style?.mark);
     const [number, rival = number] = (mark === undefined ? MARKS : [mark]).flatMap((each) => read(digits, each) ?? []);
+    if (number === undefined && /^(?:n\/?a|nan|null|none|-)$/i.test(cell))
+      throw new CellError('is not a plain number', `If it means no value, use --missing=${cell}`);
     if (number === undefined)
       throw new CellError(
         mark === undefined ? 'is not a plain number' : `is not a number with a decimal ${mark}`,

@@ -140,6 +140,7 @@ describe('CSV', () => {
   });
 
   test('--missing empties a cell, and its column keeps its type', () => {
+    expect(refusalOf('id,n\na,NA\n', { number: ['n'] })).toContain('--missing=NA');
     expect(read('id,n\na,1\nb,NULL\n', { missing: ['NULL'] })).toEqual({ a: { id: 'a', n: 1 }, b: { id: 'b' } });
   });
 
