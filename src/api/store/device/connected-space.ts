@@ -327,6 +327,9 @@ export class ConnectedSpace implements Loaded, SharedCopy {
     if (!space.context.isDestroyed) this.failure ??= this.error ?? spaceClosed(this.name);
     space.node.stopWriting();
     await space.node.flushUnlessStalled().catch(() => {});
+    // The tally must not count the writes that the close delivers.
+    const delivering = space.features.find((feature) => feature.deliver)?.deliver?.();
+    if (delivering) await delivering;
     this.#tallier.moved();
     const tally = this.tally();
     await space.close().catch((error: unknown) => {

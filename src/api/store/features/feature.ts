@@ -43,6 +43,8 @@ export interface Feature {
   leave?(options: WaitOptions, next: (options: WaitOptions) => Promise<void>): Promise<void> | undefined;
   /** Called when a member, or a leaf without a disk, begins to close. Undefined if it has no shares of stocks. Must not reject. */
   returnShares?(): Promise<unknown> | undefined;
+  /** Waits a moment for peers to get the last writes, once the node takes no more. Idempotent. Must not reject. */
+  deliver?(): Promise<void> | undefined;
   /**
    * Called before the space's node closes, or after a loaded copy has ended. Only a feature of the default space may reject,
    * and only to report lost writes. The store's `close` then rejects, after it has released everything.

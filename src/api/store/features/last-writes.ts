@@ -15,7 +15,7 @@ const WAITS_MAX = 3;
 export function lastWrites(space: LocalSpace): Feature {
   const { node, replica } = space;
   const waiters = new Waiters<() => number>();
-  const deliver = async (countLacking: () => number): Promise<void> => {
+  const wait = async (countLacking: () => number): Promise<void> => {
     await node.flushUnlessStalled().catch(() => {});
     for (let waits = 0, before = Infinity; waits < WAITS_MAX && node.state === 'closing'; waits++) {
       const count = countLacking();
@@ -24,16 +24,19 @@ export function lastWrites(space: LocalSpace): Feature {
       await waiters.wait(countLacking, { timeoutMs: STALL_MS }, () => new Error('late')).catch(() => {});
     }
   };
+  let waiting: Promise<void> | undefined;
+  const deliver = (): Promise<void> | undefined => {
+    if (waiting !== undefined || node.state !== 'closing' || space.closing.isDiscarded) return waiting;
+    const countLacking = replica.markLastWrites();
+    return countLacking() === 0 ? undefined : (waiting = wait(countLacking));
+  };
   return {
     moved() {
       if (waiters.size > 0)
         for (const countLacking of waiters.keys()) if (countLacking() === 0) waiters.resolve(countLacking);
       return false;
     },
-    close() {
-      if (node.state !== 'closing' || space.closing.isDiscarded) return undefined;
-      const countLacking = replica.markLastWrites();
-      return countLacking() === 0 ? undefined : deliver(countLacking);
-    },
+    deliver,
+    close: deliver,
   };
 }

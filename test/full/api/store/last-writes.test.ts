@@ -67,13 +67,16 @@ describe.each([
 test('a leaf with a disk uploads its last writes in all spaces when it closes', async () => {
   const [member, how] = await overWebSocket({ storage: 'memory' });
   await member.spaces.enable();
-  const leaf = await openStore({ dir: temporaryDir(), role: 'leaf', ...how });
+  const dir = temporaryDir();
+  const leaf = await openStore({ dir, role: 'leaf', ...how });
   const shop = await leaf.space('shop');
   await Promise.all([leaf.synced(), shop.synced()]);
   writeMany(leaf);
   writeMany(shop);
   await leaf.close();
   expect([countIn(member), countIn(await member.space('shop'))]).toEqual([200, 200]);
+  await member.close();
+  expect((await openStore({ dir, role: 'leaf' })).status().device?.unsent).toBe(0);
 });
 
 test('the only member delivers its last writes to its leaves', async () => {
