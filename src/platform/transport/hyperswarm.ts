@@ -30,7 +30,11 @@ export interface HyperswarmModule {
 }
 
 export interface Hyperswarm {
-  readonly dht: { readonly online: boolean; readonly randomized: boolean };
+  readonly dht: {
+    readonly online: boolean;
+    readonly randomized: boolean;
+    destroy(options: { readonly force: true }): Promise<void>;
+  };
   /** Announces this node's public key. Peers reach it through the DHT nodes in `relayAddresses`. */
   readonly server: { readonly relayAddresses: readonly unknown[]; refresh(): void };
   /** Resolves after the server's first announcement, even if no DHT node has answered. */
@@ -38,7 +42,7 @@ export interface Hyperswarm {
   on(name: 'connection', listener: (stream: NoiseStream, peer: { readonly client: boolean }) => void): unknown;
   join(topic: Uint8Array, role: SwarmRole): { refresh(role: SwarmRole): Promise<unknown> };
   leave(topic: Uint8Array): Promise<unknown>;
-  destroy(options?: { readonly force: boolean }): Promise<void>;
+  destroy(): Promise<void>;
 }
 
 export interface NoiseStream extends ByteStream {
@@ -148,7 +152,9 @@ export async function joinSwarm(options: SwarmOptions): Promise<Swarm> {
     let timer: NodeJS.Timeout | undefined;
     const late = new Promise<'late'>((resolve) => (timer = setTimeout(resolve, WITHDRAW_MS, 'late')));
     const withdrawn = hyperswarm.destroy().catch(() => 'late' as const);
-    if ((await Promise.race([withdrawn, late])) === 'late') await hyperswarm.destroy({ force: true }).catch(() => {});
+    // The swarm's own forced destroy would still wait for requests to a DHT that does not answer.
+    if ((await Promise.race([withdrawn, late])) === 'late')
+      await hyperswarm.dht.destroy({ force: true }).catch(() => {});
     clearTimeout(timer);
   };
   return {

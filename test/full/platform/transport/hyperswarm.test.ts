@@ -78,6 +78,7 @@ describe('hyperswarm', () => {
     const listeners: ((stream: unknown, peer: { client: boolean }) => void)[] = [];
     const destroyed: unknown[] = [];
     class Fake {
+      readonly dht = this;
       readonly server = { refresh() {} };
       async listen(): Promise<void> {}
       on(_name: string, listener: (typeof listeners)[number]): void {
