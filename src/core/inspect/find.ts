@@ -9,6 +9,7 @@ import { kindOfField } from '../../../crdts/documents/chunk-path.ts';
 import { toByteString } from '../../../crdts/encoding/bytes.ts';
 import { AT, TO } from '../../../crdts/lists/list-fields.ts';
 import { isTrashMark, ORDER, TRASHED, TRASHED_SUFFIX } from '../../../crdts/rows/row-layout.ts';
+import { MARKER_KEY_END } from '../../../crdts/rows/seed-marker.ts';
 import { descriptionIn } from '../protocol/files.ts';
 import { PATHS_END } from '../../../crdts/engine/engine.ts';
 import { isPresent } from '../../../crdts/handles/handles.ts';
@@ -176,7 +177,7 @@ function distinct(versions: Entry[]): Entry[] {
 /** False for bookkeeping, where nobody has a value to choose, and for the fields of a row in the trash. */
 function isShown({ engine, nowMs }: Subject, { key, fields }: ParsedPath): boolean {
   const [name] = fields;
-  if (name === undefined) return true;
+  if (name === undefined) return !key.endsWith(MARKER_KEY_END);
   if (name === MARK || fields.some((field) => field === TO || field === AT || kindOfField(field) !== null))
     return false;
   if (key.lastIndexOf('/') <= 0) return true;
