@@ -25,6 +25,8 @@ export interface Write {
   /** What the record read as on the device, before and after the batch. Both are texts of `shown` (values.ts). */
   readonly before: string;
   readonly after: string;
+  /** For a record of a list: the result of `ListItems.describe`. */
+  readonly item: string | undefined;
   /** For a counter: whether it was reset, and what was added after that. */
   readonly isReset: boolean;
   amount: bigint;

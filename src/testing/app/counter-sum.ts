@@ -6,7 +6,8 @@
  * counter-undo.ts the *spans* by which an undo names additions.
  */
 import { chainOf } from '../../../crdts/types/counter.ts';
-import type { Span, Spans } from '../../../crdts/types/counter-undo.ts';
+import { type Span, type Spans, sumOf } from '../../../crdts/types/counter-undo.ts';
+import { SEED_ACTOR } from '../../../crdts/rows/seed-marker.ts';
 import type { Entry } from '../../../crdts/records/record.ts';
 
 interface Addition {
@@ -27,7 +28,10 @@ export function sumOfAdditions(all: readonly Addition[], left: readonly Addition
     const dueCount = Number(addedCount > 0 && cancelling.length === 0);
     sum += addition.amount * BigInt(dueCount - addedCount + subtractedCount);
   }
-  return sum;
+  // All seeds restore one addition that no write has made (src/app/collections/seeds/seed-edits.ts).
+  const seeded = undos.flatMap(({ counted }) => counted.filter(([actor]) => actor === SEED_ACTOR));
+  for (const span of seeded) sum -= sumOf({ counted: [span], cancelled: [] });
+  return sum + sumOf({ counted: seeded, cancelled: [] });
 }
 
 function isIn(spans: readonly Span[], { entry, amount }: Addition): boolean {

@@ -2,11 +2,14 @@
  * Replaces the timers, clocks and random generators of Node while a simulation runs. A store, an app and its libraries
  * all take these from globals, so they cannot be passed in.
  *
+ * test/quick/testing/timers.test.ts checks that a store uses no other timer.
+ *
  * A replacement acts only inside a simulated process. All other code, such as the test runner, gets the original.
  *
  * Known limit: a library that has saved such a function before the run keeps the real one. Yjs does so for `clientID`.
  */
 import nodeCrypto from 'node:crypto';
+import type { Abortable } from 'node:events';
 import { syncBuiltinESMExports } from 'node:module';
 import timerPromises from 'node:timers/promises';
 import { latest } from '../../platform/system/row-ids.ts';
@@ -62,8 +65,14 @@ export function replaceGlobals(hasTabs = false): () => void {
   });
   for (const name of ['clearTimeout', 'clearImmediate', 'clearInterval'])
     replace(globalThis, name, (_, [timer]: [unknown], real) => (timer instanceof Task ? timer.cancel() : real()));
-  replace(timerPromises, 'setTimeout', (process, [ms, value]: [number?, unknown?]) =>
-    process.sleep(delayOf(ms)).then(() => value),
+  replace(globalThis, 'queueMicrotask', ({ scheduler: { microtasks } }, [callback]: [Callback], real) =>
+    microtasks === undefined ? real() : void microtasks.push(callback),
+  );
+  replace(timerPromises, 'setTimeout', (process, [ms, value, options]: [number?, unknown?, Abortable?]) =>
+    sleep(process, delayOf(ms), value, options),
+  );
+  replace(timerPromises, 'setImmediate', (process, [value, options]: [unknown?, Abortable?]) =>
+    sleep(process, 0, value, options),
   );
   replace(AbortSignal, 'timeout', (process, [ms]: [number]) => {
     const controller = new AbortController();
@@ -114,6 +123,19 @@ export function replaceGlobals(hasTabs = false): () => void {
     remotePositions.writer = before.writer;
     Object.assign(latest, before.latest);
   };
+}
+
+/** As in `node:timers/promises`, the signal ends the wait with an `AbortError`. */
+function sleep(process: Process, ms: number, value: unknown, { signal }: Abortable = {}): Promise<unknown> {
+  return new Promise((resolve, reject) => {
+    const abort = (): void => reject(new DOMException('The operation was aborted', 'AbortError'));
+    if (signal?.aborted) return abort();
+    signal?.addEventListener('abort', abort, { once: true });
+    process.after(ms, () => {
+      signal?.removeEventListener('abort', abort);
+      resolve(value);
+    });
+  });
 }
 
 /** As in Node, a timer waits at least 1 ms. */

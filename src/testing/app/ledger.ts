@@ -38,6 +38,7 @@ import type { Receipt } from '../../runtime/node/write.ts';
 import { hostOf } from '../../../crdts/handles/host-owner.ts';
 import { sourceOf } from '../../app/live/source.ts';
 import { isPurging, isUnrecorded } from '../../app/live/unrecorded.ts';
+import { ListItems } from '../kit/list-items.ts';
 import { sumOfAdditions } from './counter-sum.ts';
 import { markingOf, markingsInForce } from './deletes.ts';
 import { deletionsAt, idPathOf, isListed, isMain, isSameDeletion, marksIn, type Read } from './stored-marks.ts';
@@ -84,6 +85,7 @@ export class Ledger {
   /** The records that describe files. Members write those, so the reference does not know their values. */
   readonly files = new Set<Path>();
   readonly #byDot = new Map<string, Write>();
+  readonly #items = new ListItems();
   #batches: Batch[] = [];
   #batchCount = 0;
 
@@ -199,6 +201,10 @@ export class Ledger {
       // A later delete of the batch may hide the write already.
       const after = except(ofKind([entry], 'live'), shownAfter).length > 0 && !isCounter(path) ? [entry] : shownAfter;
       const sum = counterValueOr0(path, read(path)) - counterValueOr0(path, old);
+      const texts = isMark
+        ? [textOfMarks(old), textOfMarks(read(path))]
+        : [shown(path, shownBefore), shown(path, after)];
+      const [oldValue, newValue] = texts.map((text) => (text === NOTHING ? undefined : text));
       const write: Write = {
         batch,
         path,
@@ -210,8 +216,9 @@ export class Ledger {
         isMark,
         marks: [],
         unmarks: [],
-        before: isMark ? textOfMarks(old) : shown(path, shownBefore),
-        after: isMark ? textOfMarks(read(path)) : shown(path, after),
+        before: oldValue ?? NOTHING,
+        after: newValue ?? NOTHING,
+        item: this.#items.describe(path, oldValue, newValue),
         isReset,
         amount: isReset ? (batch.isPurge ? 0n : counterValue(ofKind(added, 'live'))) : sum,
         isValidated: false,
@@ -391,6 +398,7 @@ export function describe({ writes }: Batch): string {
     if (isRowId(write)) return `${after === NOTHING ? 'erases' : 'inserts'} ${key}`;
     if (write.isMark) return describeMarks(write);
     if (isEditedFlag(write) || isRestoredFlag(write) || rows.get(key) === true) return [];
+    if (write.item !== undefined) return write.item === '' ? [] : `writes ${write.item}`;
     const name = rows.has(key) ? nameOf(path).slice(key.length + 1) : nameOf(path);
     const stock = stockRecordAt(path);
     if (stock?.line) {

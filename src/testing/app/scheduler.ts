@@ -24,6 +24,8 @@ export const currentProcess = (): Process | undefined => running.getStore();
 /** Runs `work` with the real globals. */
 export const outside = <Result>(work: () => Result): Result => running.run(undefined, work);
 
+const endless = (): Error => new SimulationFailure('Stuck', 'A task repeats without any delay.');
+
 /** Has the methods of Node's timers. */
 export class Task {
   atMs = 0;
@@ -96,6 +98,8 @@ export class Scheduler {
   nowMs = 0;
   /** How far the wall clock has been set ahead. No timer notices that. */
   skippedMs = 0;
+  /** Set by a caller of `runDue`, which cannot wait for the real ones. */
+  microtasks: (() => void)[] | undefined;
   /** The next task is last. */
   readonly #tasks: Task[] = [];
   #end: { readonly error: unknown } | 'done' | undefined;
@@ -122,6 +126,17 @@ export class Scheduler {
     this.#end ??= { error };
   }
 
+  /** Runs the microtasks, and the tasks that are due, without advancing the time. No promise callback runs meanwhile. */
+  runDue(): void {
+    for (let count = 0; count < INSTANT_TASKS_MAX; count++) {
+      const microtask = this.microtasks?.shift();
+      if (microtask !== undefined) microtask();
+      else if ((this.#tasks.at(-1)?.atMs ?? Infinity) <= this.nowMs) this.#tasks.pop()?.callback();
+      else return;
+    }
+    throw endless();
+  }
+
   /** Runs tasks until `main` has finished. The remaining tasks are dropped. */
   async run(process: Process, main: () => Promise<void>): Promise<void> {
     process.after(0, () =>
@@ -136,7 +151,7 @@ export class Scheduler {
         if (task === undefined) throw new SimulationFailure('Stuck', 'The run waits, but no timer is left.');
         if (task.process.isDead) continue;
         instantCount = task.atMs === this.nowMs ? instantCount + 1 : 0;
-        if (instantCount > INSTANT_TASKS_MAX) throw new SimulationFailure('Stuck', 'A task repeats without any delay.');
+        if (instantCount > INSTANT_TASKS_MAX) throw endless();
         this.nowMs = task.atMs;
         if (task.awaited !== undefined) await task.awaited;
         task.process.run(task.callback);

@@ -19,16 +19,16 @@
  * Replicas can converge on a state that is wrong for the app, such as two valid writes that conflict. Only the
  * invariant can detect that.
  */
+import { types } from 'node:util';
 import { isCorruptionError } from '../../../crdts/engine/engine.ts';
 import { HearsayError, hasCode } from '../../../crdts/errors/error.ts';
-import { type Path, parsePath } from '../../../crdts/encoding/path.ts';
-import { stockRecordAt } from '../../../crdts/stocks/stock-path.ts';
 import type { Storable, Value } from '../../../crdts/encoding/value.ts';
 import { encodeValue } from '../../../crdts/types/register.ts';
 import type { AppStore } from '../../api/store/app-store.ts';
-import { toJson } from '../../api/http/json.ts';
 import type { Cluster } from './cluster.ts';
 import { failure, SimulationFailure } from '../kit/failure.ts';
+import { replaceGlobals } from '../app/globals.ts';
+import { Apps, textOf } from './apps.ts';
 import { spread } from './invariants.ts';
 import { type ProfileName, PROFILES } from './profiles.ts';
 import { randomSchedule } from './random-schedule.ts';
@@ -36,9 +36,7 @@ import { Random } from '../kit/random.ts';
 import { runSchedule, takeStep } from './run.ts';
 import type { Schedule, Step } from './schedule.ts';
 import { shrink } from './shrink.ts';
-import { withIdsOf } from './simulated-context.ts';
 import type { SimulatedNode } from './simulated-node.ts';
-import { SimulatedStore } from './simulated-store.ts';
 import { Swarm } from './swarm.ts';
 
 /**
@@ -48,8 +46,8 @@ import { Swarm } from './swarm.ts';
 export type TestStore = AppStore<void>;
 
 /**
- * One synchronous operation of your app. Take all randomness from `random`, or failures cannot be reproduced. The
- * return value is ignored.
+ * One synchronous operation of your app. Take all randomness from `random`, or failures cannot be reproduced. Timers and
+ * `Date` are those of the simulated replica. The return value is ignored.
  */
 export type Action = (store: TestStore, random: Random) => unknown;
 
@@ -272,38 +270,47 @@ function runOnce<T extends Storable<T>>(
   options: ConvergenceOptions<T>,
   { tell, wrote }: Listeners = {},
 ): SimulationFailure | null {
+  let apps: Apps;
   const play = (cluster: Cluster): void => {
-    if (options.setup !== undefined) setUp(cluster, options.setup, schedule.seed);
+    apps = new Apps(cluster, ofApp);
+    if (options.setup !== undefined) setUp(cluster, apps, options.setup, schedule.seed);
     schedule.steps.forEach((step, i) => {
-      if (step.do === 'write') act(cluster, step, i, options, wrote);
+      if (step.do === 'write') act(cluster, apps, step, i, options, wrote);
       else takeStep(cluster, step, i);
     });
   };
-  const check = (cluster: Cluster): void => checkAgreement(cluster, options);
+  const check = (cluster: Cluster): void => checkAgreement(apps, options);
+  const restore = replaceGlobals();
   try {
     return runSchedule(schedule, { play, check, tell }).failure;
   } catch (error) {
     if (hasCode(error, ['InvalidOption'])) throw error;
     return thrown(error);
+  } finally {
+    restore();
   }
 }
 
-function setUp(cluster: Cluster, setup: Action, seed: number): void {
+function setUp(cluster: Cluster, apps: Apps, setup: Action, seed: number): void {
   const node = cluster.nodes[0] as SimulatedNode;
-  const store = new SimulatedStore(cluster.writes, node);
-  try {
-    const result = ofApp(() => withIdsOf(0, () => setup(store, Random.of(seed, 9))));
-    if (result instanceof Promise) result.catch(() => {});
-    refuse(result instanceof Promise, '`setup` must be synchronous, but it returned a promise.');
-  } finally {
-    store.end();
+  const random = Random.of(seed, 9);
+  let hasWritten = false;
+  const done = (written: string | undefined): void => {
+    hasWritten = written !== undefined;
     cluster.tell?.(`${node.name} runs the set-up, and all replicas receive it.`);
+  };
+  const result = apps.call(node, { step: 0, random, done }, (store) => setup(store, random));
+  // `seed` returns a promise too, but has written its rows by then.
+  if (result instanceof Promise && (types.isAsyncFunction(setup) || !hasWritten)) {
+    result.catch(() => {});
+    refuse(true, '`setup` must be synchronous, but it returned a promise.');
   }
   spread(cluster);
 }
 
 function act<T extends Storable<T>>(
   cluster: Cluster,
+  apps: Apps,
   { node: index, ops: [action] }: Extract<Step, { do: 'write' }>,
   at: number,
   { actions }: ConvergenceOptions<T>,
@@ -312,29 +319,19 @@ function act<T extends Storable<T>>(
   const node = cluster.nodes[index % cluster.nodes.length] as SimulatedNode;
   if (action?.op !== 'insert' || node.core === null || node.isLeaving || node.isClone) return;
   if (cluster.processes.isPaused(node)) return;
-  const store = new SimulatedStore(cluster.writes, node);
+  const random = new Random(Number(action.element));
+  const done = (written: string | undefined): void => {
+    if (written !== undefined) wrote?.(action.at);
+    cluster.tell?.(`${at + 1}. ${node.name} does "${action.at}", which writes ${written ?? 'nothing'}`);
+  };
   try {
-    ofApp(() => withIdsOf(at + 1, () => (actions[action.at] as Action)(store, new Random(Number(action.element)))));
+    apps.call(node, { step: at + 1, random, done }, (store) => (actions[action.at] as Action)(store, random));
   } catch (error) {
     // An app would tell its user of a failed take, and would retry a corrupt record later.
     const { cause } = error as SimulationFailure;
     const isCorrupt = cluster.disasters.hasLostRecords && isCorruptionError(cause);
     if (!isCorrupt && !hasCode(cause, ['SoldOut', 'ShareUnreachable'])) throw error;
-  } finally {
-    const paths = [...store.end()];
-    if (paths.length > 0) wrote?.(action.at);
-    const written = [...new Set(paths.map(placeText))].join(', ') || 'nothing';
-    cluster.tell?.(`${at + 1}. ${node.name} does "${action.at}", which writes ${written}`);
   }
-}
-
-/** Names a record in the app's terms: `set seats "ann"`, `register user:1.name`. */
-function placeText(path: Path): string {
-  const stock = stockRecordAt(path);
-  const { key, fields, type, element } = parsePath(path);
-  if (stock !== null) return `stock ${[key, ...fields.slice(0, -1)].join('.')}`;
-  const place = `${type} ${[key, ...fields].join('.')}`;
-  return element === undefined ? place : `${place} ${textOf(element)}`;
 }
 
 function encoded(value: Value): string {
@@ -343,19 +340,11 @@ function encoded(value: Value): string {
   return encodeValue(value).join();
 }
 
-/** Ignores nodes that left the cluster or were removed. */
-function checkAgreement<T extends Storable<T>>(cluster: Cluster, { read, invariant }: ConvergenceOptions<T>): void {
-  const readAll = cluster.nodes
-    .filter((node) => !cluster.membership.isOut(node))
-    .map((node) => {
-      const store = new SimulatedStore(cluster.writes, node);
-      try {
-        const value = ofApp(() => read(store));
-        return { name: node.name, value, encoded: encoded(value) };
-      } finally {
-        store.end();
-      }
-    });
+function checkAgreement<T extends Storable<T>>(apps: Apps, { read, invariant }: ConvergenceOptions<T>): void {
+  const readAll = apps.finish().map((node) => {
+    const value = apps.call(node, {}, read);
+    return { node, name: node.name, value, encoded: encoded(value) };
+  });
   const [first, ...others] = readAll;
   if (first === undefined) return;
   const other = others.find(({ encoded }) => encoded !== first.encoded);
@@ -363,13 +352,10 @@ function checkAgreement<T extends Storable<T>>(cluster: Cluster, { read, invaria
     const [one, two] = [first, other].map(({ name, value }) => `${name} reads ${textOf(value)}`);
     failure('NotConverged', `${one}, ${two}`);
   }
-  const result: unknown = ofApp(() => invariant?.(first.value));
+  const result: unknown = apps.call(first.node, {}, () => invariant?.(first.value));
   refuse(result instanceof Promise, '`invariant` must be synchronous, but it returned a promise.');
   if (result === false || typeof result === 'string') {
     const what = result === false ? 'The invariant does not hold' : result;
     failure('InvariantBroken', `${what}: all replicas read ${textOf(first.value)}`);
   }
 }
-
-/** Formats a value as JSON, with tags for the types that JSON lacks. */
-const textOf = (value: Value): string => JSON.stringify(toJson(value));

@@ -285,9 +285,10 @@ function forget(cluster: Cluster): void {
   // Reset tombstones may stay in two cases. If a leaf restarted and has not written since, only its member knows that
   // its previous actor ended. And a leaf that has events which only a removed node had is never fully caught up with
   // (docs/internals/decisions/0011-members-are-records.md).
-  const withMarks = !cluster.nodes.some(
-    ({ role, runCount }) => role === 'leaf' && (runCount > 1 || cluster.membership.hasLostMember),
-  );
+  // The tombstones of a partial reset stay while the chains that they name may grow.
+  const withMarks =
+    cluster.oracle.uncheckedCounters.size === 0 &&
+    !cluster.nodes.some(({ role, runCount }) => role === 'leaf' && (runCount > 1 || cluster.membership.hasLostMember));
   // Records pushed by a node that was then removed have causal context with events that no replica has.
   const withCausalContext = !cluster.membership.hasLostMember;
   const left = (): number =>

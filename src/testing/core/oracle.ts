@@ -17,7 +17,8 @@ import { isPresent } from '../../../crdts/handles/handles.ts';
 import { type Path, parsePath, SYSTEM, keyPrefixOf } from '../../../crdts/encoding/path.ts';
 import { type Entry, expiryOf, ofKind, type StoredRecord, TOMBSTONE } from '../../../crdts/records/record.ts';
 import { isTransferPath } from '../../../crdts/stocks/stock-path.ts';
-import { counterValue } from '../../../crdts/types/counter.ts';
+import { counterValue, isCounterPresent } from '../../../crdts/types/counter.ts';
+import { isUndoTombstone } from '../../../crdts/types/counter-undo.ts';
 import { NODES } from '../../core/cluster/node-record.ts';
 import type { SimulatedDisk } from './disk.ts';
 import { failure } from '../kit/failure.ts';
@@ -34,6 +35,9 @@ export class Oracle {
   /** Actor names for traces: the node's name, and a number in order of appearance. */
   readonly #names = new Map<Actor, string>();
   readonly #actorsOfNode = new Map<string, number>();
+  /** An app's purges and seeds write partial resets of counters. expected.ts knows only whole ones, so it skips these counters. */
+  hasApp = false;
+  readonly uncheckedCounters = new Set<Path>();
   readonly #isCounter = new Map<Path, boolean>();
   /** Events that were not durable when their node crashed. No replica may ever receive them. */
   readonly #unadvertised = new Map<DotId, SimulatedEvent>();
@@ -172,6 +176,8 @@ export class Oracle {
     const replaced = before.entries.filter(
       ({ n: m, actor: a }) => !after.entries.some((e) => e.n === m && e.actor === a),
     );
+    const isReset = this.hasApp && entry.kind === TOMBSTONE && this.#isCounterPath(path);
+    if (isReset && (isCounterPresent(after.entries) || isUndoTombstone(entry))) this.uncheckedCounters.add(path);
     const event: SimulatedEvent = {
       id,
       actor,
@@ -351,7 +357,7 @@ export class Oracle {
       if (isShare && !isPathHeld(interests, path) && entries.length > 0)
         failure('NotItsShare', `${who} stores a record outside its prefixes.`);
       for (const entry of entries) found += this.#checkEntry(path, entry, expected, who);
-      const sum = expected.counters.get(path);
+      const sum = this.uncheckedCounters.has(path) ? undefined : expected.counters.get(path);
       if (sum === undefined || counterValue(entries) === sum || this.losses.excusesCounter(path)) continue;
       failure('CounterNotExact', `A counter on ${who} is ${counterValue(entries)} but should be ${sum}.`);
     }

@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import type { Cluster } from '../../../src/testing/core/cluster.ts';
 import type { Setup } from '../../../src/testing/core/schedule.ts';
-import { SimulatedStore } from '../../../src/testing/core/simulated-store.ts';
+import { SimulatedHost, SimulatedStore } from '../../../src/testing/core/simulated-store.ts';
 import { takeStep } from '../../../src/testing/core/run.ts';
 import { formatFailure, simulate } from '../../../src/testing/core/simulate.ts';
 import { runSchedule } from '../../../src/testing/core/run.ts';
@@ -53,7 +53,7 @@ function onB<T>(steps: readonly Step[], read: (store: SimulatedStore) => T): T |
   let found: T | undefined;
   const play = (cluster: Cluster): void => {
     steps.forEach((step, i) => takeStep(cluster, step, i));
-    found = read(new SimulatedStore(cluster.writes, cluster.nodes[B]!));
+    found = read(new SimulatedStore(new SimulatedHost().attach(cluster.writes, cluster.nodes[B]!)));
   };
   expect(runSchedule({ format: 1, seed: 1, setup: SETUP, steps: [] }, { play }).failure).toBeNull();
   return found;

@@ -54,11 +54,11 @@ interface Starter {
  *     await seed(store, categories, [{ id: 'food', name: 'Food' }, { id: 'car', name: 'Car' }]);
  */
 export function seed<F extends Fields>(
-  store: AppStore<Write>,
+  store: AppStore,
   definition: Definition<F>,
   rows: readonly NoInfer<Input<F> & { readonly id: string }>[],
 ): Promise<string[]>;
-export function seed(store: AppStore<Write>, definition: Definition, rows: readonly object[]): Promise<string[]> {
+export function seed(store: AppStore, definition: Definition, rows: readonly object[]): Promise<string[]> {
   const [hub, host] = [hubOf(store), accessOf(store)];
   if (!isDefinition(definition) || !Array.isArray(rows))
     throw invalidOption('seed() takes a store, a collection, and an array of rows.');

@@ -21,7 +21,7 @@ import { registerValue } from '../../../../../crdts/types/register.ts';
 import { turnOn } from '../../../../../crdts/types/toggle.ts';
 import type { ProposedWrite, Rule } from '../../../../../src/core/replica/rules/validation/rule.ts';
 import type { SimulatedNode } from '../../../../../src/testing/core/simulated-node.ts';
-import { SimulatedStore } from '../../../../../src/testing/core/simulated-store.ts';
+import { SimulatedHost, SimulatedStore } from '../../../../../src/testing/core/simulated-store.ts';
 import { engineOf, RuledCluster } from '../../../../support/rules/simulate.ts';
 
 type Action = (store: SimulatedStore, key: string) => unknown;
@@ -78,7 +78,7 @@ function start(rule: Rule, isUploading = true) {
   const member = stage.members[0]!;
   const leaf = cluster.processes.add('leaf');
   const write = (node: SimulatedNode, action: (store: SimulatedStore) => unknown) =>
-    new SimulatedStore(cluster.writes, node).batch(action);
+    new SimulatedStore(new SimulatedHost().attach(cluster.writes, node)).batch(action);
   const atMs = cluster.processes.wallMs(member) + 15_000;
   const setDeadline = (key: string) => stage.write(member, [turnOn(deadlinePath(keyPrefix(key)), atMs)]);
   const connect = () => {
