@@ -71,7 +71,8 @@ const commands = {
   async show() {
     for (const { id, site, species, count } of logbook.sightings.get())
       console.log(`${labelOf(id)}  ${site}  ${count} × ${species}  photos: ${(await logbook.photosOf(id)).length}`);
-    console.log(`Journal:\n${logbook.journal.value.text ?? ''}`);
+    console.log('Journal:');
+    console.log(logbook.journal.value.text);
   },
 };
 

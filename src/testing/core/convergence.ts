@@ -279,7 +279,7 @@ function runOnce<T extends Storable<T>>(
       else takeStep(cluster, step, i);
     });
   };
-  const check = (cluster: Cluster): void => checkAgreement(apps, options);
+  const check = (): void => checkAgreement(apps, options);
   const restore = replaceGlobals();
   try {
     return runSchedule(schedule, { play, check, tell }).failure;
