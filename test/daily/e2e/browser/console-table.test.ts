@@ -279,7 +279,7 @@ describe.skipIf(!hasChromium)('the table', { timeout: 120_000 }, () => {
     const page = await browser.open(node, { hash: hashOf({ prefix: 'k/' }) });
     const focused = () => page.evaluate(() => (document.activeElement as HTMLElement).innerText.trim());
     await poll(() => keysOn(page)).toEqual(['a', 'b']);
-    await page.getByRole('button', { name: 'Download CSV' }).focus();
+    await page.getByRole('columnheader').getByRole('link', { name: 'y' }).focus();
     const steps = { Tab: 'a', ArrowRight: 'ax', ArrowDown: 'bx', End: 'by', ArrowUp: 'ay' };
     for (const [key, text] of Object.entries(steps)) {
       await page.keyboard.press(key);
