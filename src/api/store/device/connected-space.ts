@@ -328,7 +328,7 @@ export class ConnectedSpace implements Loaded, SharedCopy {
     space.node.stopWriting();
     await space.node.flushUnlessStalled().catch(() => {});
     // The tally must not count the writes that the close delivers.
-    const delivering = space.features.find((feature) => feature.deliver)?.deliver?.();
+    const delivering = space.features.find((feature) => feature.deliver !== undefined)?.deliver?.();
     if (delivering) await delivering;
     this.#tallier.moved();
     const tally = this.tally();
