@@ -2,7 +2,6 @@
 import type { Member, NamedDot, RecordPlace } from '../../src/api/client/index.ts';
 import { jsonText } from '../output/controls.ts';
 import { isTerminal, type Json, note, oneLine, paint, table, valueCell } from '../output/output.ts';
-import { descriptionIn } from '../../src/core/protocol/files.ts';
 import { bytesText } from '../../src/api/diagnosis/text.ts';
 import { shownName } from '../../src/api/diagnosis/shown-name.ts';
 import { namesOf } from '../../src/api/diagnosis/shown-status.ts';
@@ -23,8 +22,10 @@ const VALUE_CHARS_MAX = 200;
 /** Formats a value, or its size if it was too large for the response. */
 export function valueText({ value, valueBytes }: { value?: unknown; valueBytes?: number }): string {
   if (value === undefined) return valueBytes === undefined ? '' : `(${valueBytes} bytes)`;
-  const file = descriptionIn(value);
-  if (file !== undefined) return `file ${jsonText(file.name)}, ${bytesText(file.size)}`;
+  // The value under a file's key. Its ids would hide the name.
+  const { file, hash, name, size } = Object(value) as Record<string, unknown>;
+  if (file !== undefined && hash !== undefined && typeof name === 'string' && typeof size === 'number')
+    return `file ${jsonText(name)}, ${bytesText(size)}`;
   const text = typeof value === 'string' ? jsonText(value) : jsonCell(value);
   return isTerminal && text.length > VALUE_CHARS_MAX ? `${text.slice(0, VALUE_CHARS_MAX)}…` : text;
 }

@@ -19,7 +19,7 @@ import { CREATED_TOKENS, REVOKED } from '../cluster/tokens.ts';
 import { NODES, REMOVALS } from '../cluster/node-record.ts';
 import { APP_REPORTS, USED_INVITATIONS } from '../cluster/web-app.ts';
 import { MARKERS } from '../sync/clocks/clock-bases.ts';
-import { FILE_CONTENTS, FILE_HEADERS } from '../replica/data/expiry.ts';
+import { FILE_CONTENTS, FILE_HEADERS } from '../protocol/file-paths.ts';
 import type { RecordPlace } from './reports.ts';
 
 export { nameOfCorrupt, placeOfCorrupt, prefixOf } from './names.ts';

@@ -14,7 +14,7 @@ import type { Path } from '../../../crdts/encoding/path.ts';
 import type { StoredRecord } from '../../../crdts/records/record.ts';
 import type { OrderedStore } from '../../../crdts/ordered/store.ts';
 import { endOfKeys } from '../../../crdts/ordered/stored-map.ts';
-import { FILE_CONTENTS, FILE_HEADERS } from '../replica/data/expiry.ts';
+import { FILE_CONTENTS, FILE_HEADERS } from '../protocol/file-paths.ts';
 import { describedBytesOf } from '../inspect/record-bytes.ts';
 import { RECORD_KEYS } from '../../../crdts/engine/key-layout.ts';
 

@@ -30,7 +30,7 @@ import { keyPrefix, type Path, typed } from '../../../crdts/encoding/path.ts';
 import { type Entry, NO_BYTES, ofKind, TOMBSTONE } from '../../../crdts/records/record.ts';
 import { decodeValue, registerValue } from '../../../crdts/types/register.ts';
 import { type ContentsId, descriptionIn } from '../../core/protocol/files.ts';
-import { FILE_CONTENTS, FILE_HEADERS } from '../../core/replica/data/expiry.ts';
+import { FILE_CONTENTS, FILE_HEADERS } from '../../core/protocol/file-paths.ts';
 
 export const HEADERS: Path = FILE_HEADERS;
 const CHUNKS: Path = FILE_CONTENTS;

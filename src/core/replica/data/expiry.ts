@@ -14,12 +14,9 @@ import { replaceChunks } from '../../../../crdts/types/chunks.ts';
 import { removeRecord } from '../../../../crdts/types/register.ts';
 import { OPERATIONS } from '../../cluster/grants.ts';
 import { REVOKED } from '../../cluster/revocations.ts';
+import { FILE_CONTENTS } from '../../protocol/file-paths.ts';
 import type { Core, Now } from '../../sync/core.ts';
 import type { ExpiryTurns } from './expiry-turns.ts';
-
-/** The prefixes of the contents of files and of their headers (src/runtime/files/records.ts). Only the record that keeps a copy expires. */
-export const FILE_CONTENTS: Path = `${SYSTEM}F`;
-export const FILE_HEADERS: Path = `${SYSTEM}f`;
 
 /**
  * The prefix of what moves and undeletes have noted (src/runtime/moves/plan.ts, history/undelete.ts). Many other system

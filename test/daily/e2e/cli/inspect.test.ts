@@ -278,7 +278,7 @@ test('diff --deep finds lost records that the clocks do not show', async () => {
   const urls = [first.address as string, second.address as string];
   const { code, out, err } = await run(['diff', ...urls, '--deep']);
   // The second has said its name under a new actor.
-  expect([code, out]).toEqual([1, `(node ${first.status().node})\tsystem\tdiffers\nk77\tregister\tonly on one\n`]);
+  expect([code, out]).toEqual([1, 'k77\tregister\tonly on one\n(node)\tsystem\tdiffers (1 record)\n']);
   expect(err).toMatch(/^The clocks differ.*\n2 records differ\.\n$/);
   const [, record] = (await run(['diff', ...urls, '--deep', '--json'])).out.split('\n');
   expect(JSON.parse(record as string)).toMatchObject({
