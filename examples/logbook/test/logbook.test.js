@@ -5,9 +5,9 @@ import { filesOf } from 'hearsay/files';
 import { testApp } from 'hearsay/testing';
 import { openLogbook, sightings, sites } from '../logbook.js';
 
-/** An action on a sighting that this laptop shows. */
-const onSighting = (act) => (laptop) => {
-  const ids = laptop.state.sightings.ids.get();
+/** An action on one of the rows that this laptop shows. It may show none while a sync is incomplete. */
+const onOneOf = (rows, act) => (laptop) => {
+  const ids = laptop.state[rows].ids.get();
   return ids.length > 0 && act(laptop, laptop.random.pick(ids));
 };
 
@@ -24,15 +24,15 @@ await test('laptops converge, and lose no note or photo', async () => {
     collections: { sites, sightings },
     start: ({ store }) => openLogbook(store),
     actions: {
-      see: ({ state, random }) => state.see(random.pick(state.sites.ids.get()), random.pick(['heron', 'kite'])),
-      seeAgain: onSighting(({ state }, id) => state.seeAgain(id)),
-      remove: onSighting(({ state }, id) => state.remove(id)),
+      see: onOneOf('sites', ({ state, random }, site) => state.see(site, random.pick(['heron', 'kite']))),
+      seeAgain: onOneOf('sightings', ({ state }, id) => state.seeAgain(id)),
+      remove: onOneOf('sightings', ({ state }, id) => state.remove(id)),
       async note({ state, user, random, expectSaved }) {
         const line = `${user} ${random.int(2 ** 30)}`;
         await state.note(line);
         expectSaved(`the note "${line}"`, (member) => timesIn(member, line) === 1);
       },
-      photo: onSighting(async ({ state, random, expectSaved }, id) => {
+      photo: onOneOf('sightings', async ({ state, random, expectSaved }, id) => {
         const pixels = `pixels ${random.int(2 ** 30)}`;
         const { key } = await state.addPhoto(id, new File([pixels], 'bird.jpg'));
         expectSaved(`the photo ${key}`, async (member) => {
