@@ -159,7 +159,12 @@ function checkDiscovery(discovery: NonNullable<OpenOptions['discovery']>): Confi
 
 function checkSwarm(swarm: SwarmOptions | true): SwarmOptions {
   if (swarm === true) return {};
-  check('swarm', swarm, typeof swarm === 'object' && swarm !== null, 'true or an object such as { bootstrap: [{ host, port }] }');
+  check(
+    'swarm',
+    swarm,
+    typeof swarm === 'object' && swarm !== null,
+    'true or an object such as { bootstrap: [{ host, port }] }',
+  );
   const { bootstrap } = swarm;
   const isPossible = bootstrap === undefined || (isList(bootstrap) && bootstrap.every(isHostAndPort));
   check('swarm.bootstrap', bootstrap, isPossible, 'a list of { host, port }');
