@@ -106,7 +106,8 @@ export async function invite({ dir, json, ...options }: InviteOptions): Promise<
   const key = saved ?? (await keyOfProgram(status, home, options));
   const addresses = outsideAddressesOf(status);
   const isOnLan = status === null || status.peers.discovery !== null;
-  const isOnSwarm = status !== null && status.peers.swarmConnections !== null;
+  // `start --swarm` knows only the public DHT.
+  const isOnSwarm = status?.peers.swarm?.isPublic === true;
   const { cluster = null, writeRules } = status ?? (await statusIn(home as string));
   const [command, setup] = sharedSetupOf(home, status, writeRules !== undefined);
   // A new member assumes the cluster id that is derived from the key (`foundingId`). If the cluster has another id, the
@@ -119,9 +120,11 @@ export async function invite({ dir, json, ...options }: InviteOptions): Promise<
     ...(isOnSwarm ? [withVariable('HEARSAY_KEY', key.text(), `${start} --swarm`)] : []),
   ];
   if (json) return printJson({ key: key.text(), addresses, lines, setup });
-  if (lines.length === 0) throw outOfReach();
-  note('Anyone who has this key can join the cluster as a member. Run this on another machine:');
-  for (const line of lines) await print(line);
+  if (lines.length === 0 && status?.peers.swarm === undefined) throw outOfReach();
+  const use =
+    lines.length > 0 ? 'Run this on another machine' : 'Pass it to open(), with the bootstrap nodes of your DHT';
+  note(`Anyone who has this key can join the cluster as a member. ${use}:`);
+  for (const line of lines.length > 0 ? lines : [key.text()]) await print(line);
   noteSharedSetup(setup);
   if (saved !== undefined) return;
   const ids = id === null ? '' : `, and cluster: '${id}'`;

@@ -29,7 +29,7 @@ export async function openLogbook(store) {
     sightings: rows.query(),
     journal,
     see: (site, species) => rows.insert({ site, species, count: 1 }),
-    // Additions from all laptops count, whereas `count: row.count + 1` would lose some.
+    // Additions from all laptops count, because the field is a counter.
     seeAgain: (id) => rows.update(id, { count: { add: 1 } }),
     remove: (id) => rows.delete(id),
     note(line) {

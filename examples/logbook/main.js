@@ -14,6 +14,8 @@ const { values: flags } = parseArgs({
     swarm: { type: 'boolean' },
     bootstrap: { type: 'string' }, // host:port of your own DHT node, for --swarm on a closed network
     name: { type: 'string' },
+    'cluster-id': { type: 'string' },
+    rejoin: { type: 'boolean' },
     dir: { type: 'string', default: '.hearsay' },
     port: { type: 'string', default: '7717' },
   },
@@ -35,11 +37,14 @@ const store = await open({
   dir: flags.dir,
   name: flags.name,
   key,
+  cluster: flags['cluster-id'],
+  rejoin: flags.rejoin,
   listen: { port: Number(flags.port), host: flags.lan ? '0.0.0.0' : '127.0.0.1' },
   discovery: flags.lan ? 'lan' : 'none',
   swarm: flags.swarm && (host ? { bootstrap: [{ host, port: Number(port) }] } : true),
 });
-if (!existsSync(keyFile)) saveKey(keyFile, key);
+// A given key replaces the saved one, which may have had a typo.
+if (givenKey || !existsSync(keyFile)) saveKey(keyFile, key, { replace: true });
 const logbook = await openLogbook(store);
 
 /** Rows are shown by the end of their id, which stays the same when other laptops add rows. */

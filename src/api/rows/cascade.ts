@@ -34,7 +34,7 @@ import { newId } from '../../platform/system/row-ids.ts';
 import type { ApiHost, ResolvedWriteOptions, Writes } from '../types/hosts.ts';
 import { RowLookup, signatureOf, spaceOf } from './lookups.ts';
 
-type ReadingHost = Pick<ApiHost, 'entries' | 'scan' | 'nowMs' | 'context'>;
+export type ReadingHost = Pick<ApiHost, 'entries' | 'scan' | 'nowMs' | 'context'>;
 
 export interface DeleteScope {
   readonly host: ReadingHost;

@@ -186,7 +186,7 @@ export interface Status extends CommonStatus {
   > & {
     readonly targets: readonly Target[];
     readonly discovery: Discovery | null;
-    readonly swarm?: { readonly dht: string; readonly hasRandomNat: boolean };
+    readonly swarm?: { readonly dht: string; readonly hasRandomNat: boolean; readonly isPublic: boolean };
   };
   readonly refused: Readonly<Partial<Record<string, number>>>;
 }

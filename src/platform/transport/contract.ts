@@ -85,6 +85,8 @@ export interface SwarmStatus {
   readonly dht: 'connecting' | 'reachable' | 'unreachable';
   /** This machine's NAT picks another port for each destination. Two such machines cannot connect to each other. */
   readonly hasRandomNat: boolean;
+  /** False if the node has its own bootstrap nodes. */
+  readonly isPublic: boolean;
 }
 
 /** A connection attempt. */

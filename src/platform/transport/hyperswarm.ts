@@ -162,7 +162,7 @@ export async function joinSwarm(options: SwarmOptions): Promise<Swarm> {
       return open.size;
     },
     get status() {
-      return { dht: dhtState(), hasRandomNat: hyperswarm.dht.randomized };
+      return { dht: dhtState(), hasRandomNat: hyperswarm.dht.randomized, isPublic: bootstrap === undefined };
     },
     refresh,
     setSecrets,

@@ -195,7 +195,11 @@ const STATUS: Schema = object(
       refusedProofs: orNull(COUNTS),
       discovery: orNull({ type: 'object' }),
       swarmConnections: orNull(COUNT),
-      'swarm?': object({ dht: oneOf('connecting', 'reachable', 'unreachable'), hasRandomNat: BOOLEAN }),
+      'swarm?': object({
+        dht: oneOf('connecting', 'reachable', 'unreachable'),
+        hasRandomNat: BOOLEAN,
+        isPublic: BOOLEAN,
+      }),
       'machineAddresses?': list(TEXT),
       'outdated?': list(object({ node: orNull(ID), name: orNull(TEXT), role: oneOf('member', 'leaf') })),
       'isPaused?': BOOLEAN,

@@ -3,7 +3,8 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test, vi } from 'vitest';
 import { z } from 'zod';
-import { collection, defineCollection, schemaRule, set } from '../../../../src/app/collections/index.ts';
+import { collection, counter, defineCollection, ref, schemaRule, set } from '../../../../src/app/collections/index.ts';
+import { eventually } from '../../../support/eventually.ts';
 import { run } from '../../../support/processes/cli-process.ts';
 import { afterEachTidy, openStore, temporaryDir } from '../../../support/stores.ts';
 import { TOOL_EXPORTS } from '../../../support/features/tool-exports.ts';
@@ -136,4 +137,34 @@ test('a Postgres array fills a set, and is refused where it cannot be read', asy
   expect(await load(['-', '--prefix', 'items/'], 'id,labels\na,"{x,y}"\n')).toMatchObject({ code: 1 });
   expect((await load(['-', '--collection', 'items'], 'id,sizes\na,"{1,2}"\n')).err).toContain('is not a JSON array');
   expect(rows()).toMatchObject([{ labels: ['blue', 'red'] }]);
+});
+
+test('a counter counts once if two members import its row while apart', async () => {
+  const birds = defineCollection('birds', { name: '', count: counter() });
+  const options = { storage: 'memory', listen: { port: 0 }, validate: [schemaRule(birds)] } as const;
+  const stores = [await openStore(options), await openStore(options)] as const;
+  for (const { port } of stores) {
+    const args = ['import', '-', '--collection', 'birds', '--make-ids', '--url', `http://127.0.0.1:${port}`];
+    expect(await run(args, { input: 'name,count\ncrow,4\n' })).toMatchObject({ code: 0 });
+  }
+  const [mine, theirs] = [collection(stores[0], birds), collection(stores[1], birds)];
+  await theirs.update(theirs.query().ids.get()[0]!, { count: { add: 1 } });
+  stores[0].join(String(stores[1].address));
+  await eventually(() => expect(mine.query().get()).toMatchObject([{ name: 'crow', count: 5 }]));
+});
+
+test('a row that is in the trash with its children is not imported over them', async () => {
+  const sites = defineCollection('sites', { name: '' });
+  const notes = defineCollection('notes', { site: ref(sites, { onDelete: 'cascade' }) });
+  const store = await openStore({ storage: 'memory', listen: { port: 0 }, validate: [schemaRule(sites)] });
+  const rows = collection(store, sites);
+  await rows.insert({ id: 'a' });
+  await collection(store, notes).insert({ site: 'a' });
+  await rows.delete('a');
+  const args = ['import', '-', '--collection', 'sites', '--url', `http://127.0.0.1:${store.port}`];
+  const load = () => run(args, { input: 'id,name\na,Marsh\n' });
+  expect(await load()).toMatchObject({ code: 1, err: expect.stringContaining('Restore or purge it first') });
+  await rows.restore('a');
+  expect(await load()).toMatchObject({ code: 0 });
+  expect([rows.get('a')?.name, collection(store, notes).count().get()]).toEqual(['Marsh', 1]);
 });

@@ -144,6 +144,7 @@ describe('hyperswarm on 127.0.0.1', () => {
     await openTable(port);
     await until(() => one.status().sync === 'in sync' && one.status().peers.swarm?.dht === 'reachable');
     expect(swarmFindingsOf(one.status())).toMatchObject([{ state: 'good' }]);
+    expect(one.status().peers.swarm?.isPublic).toBe(false);
 
     const swarm = { dht: 'reachable', hasRandomNat: true };
     const behindNat = (status: typeof cutOff) => swarmFindingsOf({ ...status, peers: { ...status.peers, swarm } });

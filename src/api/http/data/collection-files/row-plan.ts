@@ -7,12 +7,15 @@
  * A *shown* value is what the app reads. It differs from the *stored form* if the app transforms the field
  * (shown-values.ts). `leftovers` are the records that remain of a deleted row (stored-row.ts).
  */
+import type { Actor } from '../../../../../crdts/causality/dot.ts';
+import { storedOf } from '../../../../../crdts/deletes/cover.ts';
 import { hasCode } from '../../../../../crdts/errors/error.ts';
 import type { Host } from '../../../../../crdts/handles/host.ts';
-import type { Path } from '../../../../../crdts/encoding/path.ts';
+import { keyPrefixOf, type Path } from '../../../../../crdts/encoding/path.ts';
 import type { Edit } from '../../../../../crdts/records/records.ts';
 import {
   editOf,
+  ID,
   ID_SUFFIX,
   ORDER_SUFFIX,
   type RecordEdit,
@@ -35,6 +38,8 @@ import { StoredRow } from './stored-row.ts';
 import { overLeftovers } from '../../../../../crdts/rows/leftovers.ts';
 import { additionsOf } from '../../../../../crdts/types/counter-additions.ts';
 import { unclaimedIn } from '../../../../core/replica/outcomes/lost-rows.ts';
+import { deletionsBelow, deletionsHiding, areRestorable } from '../../../../core/schema/deleting.ts';
+import { deleteSourceOf, type ReadingHost } from '../../../rows/cascade.ts';
 import { editedFlagOf } from '../../../../core/schema/row-changes.ts';
 import { randomNumber } from '../../../../platform/system/row-ids.ts';
 
@@ -46,6 +51,12 @@ export interface GivenRow {
 
 export type EmptyCells = 'keep' | 'clear';
 
+/**
+ * The writer of the addition that a counter's first imported amount restores, as a seed's does (crdts/types/counter-undo.ts). So
+ * the amount counts once if two members import the row while apart. No replica has this actor. It is stored, so it must never change.
+ */
+const IMPORT_ACTOR = '~import\0' as Actor;
+
 const LIMIT_CODES = ['InvalidAmount', 'InvalidValue', 'PathTooLong', 'ValueTooDeep', 'ValueTooLarge'] as const;
 
 export class RowPlan implements ProposedRow {
@@ -56,16 +67,28 @@ export class RowPlan implements ProposedRow {
   readonly issues: RowIssue[] = [];
   keptStocks = 0;
   keptValues = 0;
+  readonly #host: Host<unknown>;
   readonly #edits: Edit[] = [];
   readonly #newStocks = new Map<Path, number>();
 
   /** Writes nothing. Throws `PathTooLong`, `RecordDamaged`. */
-  constructor(host: Host<unknown>, collection: DescribedCollection, { id, cells }: GivenRow, empty: EmptyCells) {
+  constructor(
+    host: Host<unknown> & ReadingHost,
+    collection: DescribedCollection,
+    { id, cells }: GivenRow,
+    empty: EmptyCells,
+  ) {
+    this.#host = host;
     this.collection = collection;
     this.id = id;
     this.stored = new StoredRow(host, collection, id);
     const taken = takenIdIssue(host, `${collection.name}/${id}`, collection.description.trash !== undefined);
     if (taken !== undefined) this.issues.push(taken);
+    else if (this.stored.state !== 'present' && hasChildrenInTrash(host, keyPrefixOf(this.stored.map)))
+      this.issues.push({
+        field: ID,
+        message: 'this row is in the trash with its children or files. Restore or purge it first',
+      });
     if (this.stored.state === 'leftovers') {
       for (const { description } of collection.fields) this.registers.set(description.storedName, undefined);
       this.registers.set(TRASHED, undefined);
@@ -153,8 +176,23 @@ export class RowPlan implements ProposedRow {
   }
 
   #add(edit: RecordEdit): void {
-    this.#edits.push(editOf(this.stored.map, edit));
+    const made = editOf(this.stored.map, edit);
+    const isFirst =
+      edit.type === 'counter' &&
+      storedOf(this.#host.entries(made.path)).length === 0 &&
+      !this.#edits.some(({ path }) => path === made.path);
+    if (!isFirst) return void this.#edits.push(made);
+    const span = [IMPORT_ACTOR, 1, edit.value < 0 ? 1 : 0, 0, Math.abs(edit.value)] as const;
+    this.#edits.push({ ...made, origin: { counted: [span], cancelled: [] } });
   }
+}
+
+/** A new row with its id would keep a restore from bringing those back, and no file can replace them. */
+function hasChildrenInTrash(host: ReadingHost, key: Path): boolean {
+  const deletions = deletionsHiding(host, key);
+  return (
+    areRestorable(deletions) && deletions.some(({ id }) => deletionsBelow(deleteSourceOf(host), key, id).length > 0)
+  );
 }
 
 /** Returns what an emptied field stores. As in the app, a value keeps a backfill from filling the field again. */
