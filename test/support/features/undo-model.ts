@@ -183,6 +183,10 @@ export class UndoModel {
       const redoable = this.stack(step.user, 'redo').flatMap(({ hides = [] }) => hides);
       return { row, hides: this.#rows.filter((each) => each === row || !redoable.includes(each)) };
     }
+    // An edit that an undo has skipped stays, and so do the user's earlier changes of its records.
+    const stays = (batch: Batch): boolean =>
+      batch.user === step.user && batch.row === row && batch.verb === 'edit' && batch.isSkipped && !batch.isGivenUp;
+    if (batches.slice(at + 1).some(stays)) return undefined;
     const [before, after] = [fieldsAfter(batches.slice(0, at), row), fieldsAfter(batches.slice(0, at + 1), row)];
     const isReplaced = (name: string): boolean =>
       theirs.some(({ writes, unseen }) => name in writes! && !unseen?.includes(name));

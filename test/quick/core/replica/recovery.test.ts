@@ -549,6 +549,16 @@ test.each([false, true])('in random stories, a restore ends like a restart (late
       excuse('F61');
       for (const contents of restored.contents) delete contents[key];
     }
+    for (const [i, held] of isLate ? atLoss.entries() : []) {
+      // The device had missed a delete that Ann had seen, and it alone keeps the value.
+      const own = restored.contents.at(i - atLoss.length)!;
+      const isAlone = (key: string): boolean => restored.contents.every((each) => key in each === (each === own));
+      for (const key of Object.keys(held).filter((each) => !(each in atLoss[0]!) && own[each] === held[each])) {
+        if (!isAlone(key) || key in restarted.contents[0]!) continue;
+        excuse('F168');
+        delete own[key];
+      }
+    }
     for (const key of isLate ? new Set(restarted.refused.flat()) : []) {
       const [actual, expected] = [restored, restarted].map(({ contents }) => [contents[0]![key]].flat());
       const isListedAlike = refused.every((keys, i) => keys.includes(key) === restarted.refused[i]!.includes(key));
