@@ -193,6 +193,5 @@ describe('commands in the documents', () => {
         }
       }
     },
-    60_000,
   );
 });

@@ -184,14 +184,16 @@ export class UndoModel {
       return { row, hides: this.#rows.filter((each) => each === row || !redoable.includes(each)) };
     }
     // An edit that an undo has skipped stays, and so do the user's earlier changes of its records.
-    const stays = (batch: Batch): boolean =>
-      batch.user === step.user && batch.row === row && batch.verb === 'edit' && batch.isSkipped && !batch.isGivenUp;
-    if (batches.slice(at + 1).some(stays)) return undefined;
+    const staying = batches
+      .slice(at + 1)
+      .filter((batch) => batch.user === step.user && batch.row === row && batch.verb === 'edit')
+      .filter(({ isSkipped, isGivenUp }) => isSkipped && !isGivenUp);
     const [before, after] = [fieldsAfter(batches.slice(0, at), row), fieldsAfter(batches.slice(0, at + 1), row)];
     const isReplaced = (name: string): boolean =>
-      theirs.some(({ writes, unseen }) => name in writes! && !unseen?.includes(name));
+      [...theirs, ...staying].some(({ writes, unseen }) => name in writes! && !unseen?.includes(name));
     const names = Object.keys(step.writes!).filter((name) => before[name] !== after[name] && !isReplaced(name));
-    return { row, writes: Object.fromEntries(names.map((name) => [name, before[name]])), votes: -step.votes! };
+    const writes = Object.fromEntries(names.map((name) => [name, before[name]]));
+    return { row, writes, votes: staying.length > 0 ? 0 : -step.votes! };
   }
 }
 
