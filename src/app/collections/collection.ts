@@ -403,7 +403,7 @@ export class Collection<F extends Fields> extends Opaque {
     const fields = updateEdits(this.definition, target, changed);
     // Subscribers read the new version before this call returns, so that must come after the note.
     const unnote = origins.noteSaved(id, origin, changes, Object.keys(changed));
-    const { queriedIn } = origins;
+    const { results } = origins;
     try {
       return this.#update(target, changes, fields);
     } catch (error) {
@@ -411,7 +411,7 @@ export class Collection<F extends Fields> extends Opaque {
       throw error;
     } finally {
       // What subscribers read does not make the caller's other copies fresh.
-      origins.queriedIn = queriedIn;
+      origins.results = results;
     }
   };
 

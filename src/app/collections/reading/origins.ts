@@ -19,6 +19,10 @@ const ORIGIN = Symbol('hearsay.origin');
 const HISTORIES_MAX = 10_000;
 /** Per row. Its oldest and its newest versions are kept. */
 const VERSIONS_MAX = 16;
+const RESULTS_MAX = 8;
+
+type Result = readonly { readonly id: string }[];
+const idsOfResults = new WeakMap<Result, ReadonlySet<string>>();
 
 /** A function, because the frameworks' proxies and deep copies leave one as it is. */
 type Carrier = (asker: Origins) => Origin | undefined;
@@ -34,7 +38,7 @@ interface History {
   /** What was written since the row was last read. It serves as `Origin.saved` of a guessed origin. */
   readonly saved: Map<string, unknown>;
   readonly versions: Version[];
-  /** The `#turn` of the last read. */
+  /** The `#turn` in which the row was last asked for by its id. */
   readIn: object | undefined;
 }
 
@@ -49,8 +53,8 @@ export class Origins {
   readonly #afterTurn: (end: () => void) => void;
   /** Stands for the running code, once that has read a row. */
   #turn: object | undefined;
-  /** The `#turn` in which a live value was last asked for its rows. It may answer without reading any. */
-  queriedIn: object | undefined;
+  /** What the last queries of the running code have returned, the latest first. */
+  results: readonly Result[] = [];
   /** By row id, the latest last. */
   readonly #histories = new Map<string, History>();
 
@@ -68,20 +72,32 @@ export class Origins {
       asker === this ? (origin ??= { row, saved: new Map(), isGuessed: false }) : undefined;
   };
 
-  /** Call when a reader gets the current version of a row. */
-  noteRead(id: string): void {
+  /** Call when a reader gets the current version of a row. Without `isAskedFor`, it may not pass that on to the app. */
+  noteRead(id: string, isAskedFor = true): void {
     const history = this.#histories.get(id);
     if (history === undefined) return;
     history.saved.clear();
-    history.readIn = this.#currentTurn();
+    if (isAskedFor) history.readIn = this.#currentTurn();
   }
 
-  noteQuery(): void {
-    if (this.#histories.size > 0) this.queriedIn = this.#currentTurn();
+  /** Call with the rows that a query returns. */
+  noteResult(rows: Result): void {
+    if (this.#histories.size === 0 || this.results[0] === rows) return;
+    this.#currentTurn();
+    this.results = [rows, ...this.results.slice(0, RESULTS_MAX - 1)];
+  }
+
+  /** Whether the running code has been given the row. */
+  #isFresh(id: string, { readIn }: History): boolean {
+    if (this.#turn !== undefined && readIn === this.#turn) return true;
+    return this.results.some((rows) => {
+      if (!idsOfResults.has(rows)) idsOfResults.set(rows, new Set(rows.map((row) => row.id)));
+      return idsOfResults.get(rows)?.has(id);
+    });
   }
 
   #currentTurn(): object {
-    if (this.#turn === undefined) this.#afterTurn(() => (this.#turn = undefined));
+    if (this.#turn === undefined) this.#afterTurn(() => ([this.#turn, this.results] = [undefined, []]));
     return (this.#turn ??= {});
   }
 
@@ -132,23 +148,21 @@ export class Origins {
     if (row === undefined || Object.keys(row).some((name) => row[name] !== undefined && !(name in values)))
       return undefined;
     const history = this.#historyOf(id);
-    this.#refuseOlder(values, row, history);
-    // A server may be sent a row that another has shown. If that equals an old version, it sets something back.
-    return mayBeStale && !isSame(values, row) ? { row, saved: history.saved, isGuessed: true } : undefined;
+    this.#refuseOlder(id, values, row, history);
+    return mayBeStale ? { row, saved: history.saved, isGuessed: true } : undefined;
   }
 
   /** Throws if `values` take back what others have changed before `latest`, and have nothing of it. */
-  #refuseOlder(values: Parts, latest: Parts, history: History): void {
+  #refuseOlder(id: string, values: Parts, latest: Parts, history: History): void {
     const names = [...this.#definition.columns.keys()];
-    const isFresh = this.#turn !== undefined && [history.readIn, this.queriedIn].includes(this.#turn);
     // A change of a single field is a toggle.
-    if (isFresh || names.filter((name) => !isSame(values[name], latest[name])).length < 2) return;
+    if (names.filter((name) => !isSame(values[name], latest[name])).length < 2) return;
     for (const { row: held, written } of history.versions) {
       const row = held.deref() ?? latest;
       const theirs = names.filter((name) => !isSame(row[name], latest[name]) && !written.has(name));
       const reverted = theirs.filter((name) => isSame(values[name], row[name]));
-      if (reverted.length > 0 && !theirs.some((name) => isSame(values[name], latest[name])))
-        throw outdated(this.#definition, reverted);
+      if (reverted.length === 0 || theirs.some((name) => isSame(values[name], latest[name]))) continue;
+      if (!this.#isFresh(id, history)) throw outdated(this.#definition, reverted);
     }
   }
 }

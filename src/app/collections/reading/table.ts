@@ -109,7 +109,7 @@ export class Table {
   /** Like `get`, but the table does not keep the row. */
   lend(id: string): StoredRow | undefined {
     this.#cursor.pull(this.#apply);
-    this.#noteRead(id);
+    this.#noteRead(id, false);
     return this.#known(id) ?? (this.#isWhole || !isId(id) ? undefined : this.#refreshLent(id));
   }
 
@@ -134,11 +134,11 @@ export class Table {
     return row && { row, mayBeStale: row !== this.#read(id, known)?.row };
   }
 
-  #noteRead(id: string): void {
+  #noteRead(id: string, isAskedFor = true): void {
     const earlier = this.#lastRead.get(id);
     if (earlier !== undefined) this.origins.noteVersion(id, earlier);
     this.#lastRead.delete(id);
-    this.origins.noteRead(id);
+    this.origins.noteRead(id, isAskedFor);
   }
 
   #forget(id: string): void {
@@ -165,7 +165,7 @@ export class Table {
   allForNow(): ReadonlyMap<string, StoredRow> {
     this.#cursor.pull(this.#apply);
     if (!this.#isWhole) this.#load();
-    for (const id of this.#lastRead.keys()) this.#noteRead(id);
+    for (const id of this.#lastRead.keys()) this.#noteRead(id, false);
     return this.#rows;
   }
 
@@ -180,10 +180,7 @@ export class Table {
   cursor(id?: string): TableCursor {
     const cursor = new Cursor(this.hub, id === undefined ? this.prefix : this.pathOf(id));
     return {
-      pull: (apply) => {
-        cursor.pull((paths) => apply(paths && this.#idsOf(paths)));
-        this.origins.noteQuery();
-      },
+      pull: (apply) => cursor.pull((paths) => apply(paths && this.#idsOf(paths))),
       follow: (wake) => {
         // The table follows too, so that writes to other keys cannot push it out of the hub's log.
         const stops = [cursor.follow(wake), this.#hold()];

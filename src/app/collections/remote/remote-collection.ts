@@ -56,6 +56,9 @@ import type {
 import { addToGroup } from '../../../../crdts/ordered/groups.ts';
 import { isCascading } from '../../../core/schema/row-state.ts';
 
+/** The last update from a copy of a row, by `Origin.saved`. */
+const lastSaves = new WeakMap<object, Promise<RowWritten>>();
+
 /** A `Client`, one of its spaces, or a session. */
 export interface Remote {
   readonly rows: RemoteRows;
@@ -300,13 +303,18 @@ export class RemoteCollection<F extends Fields> extends Opaque {
   readonly update = async (id: string, changes: Patch<F>, options: WriteOptions = {}): Promise<RowWritten> => {
     const patch = snapshotOfRow(changes);
     const origin = this.#table.originOf(id, patch);
-    return this.#inOneSession(options, async (rows, copied) => {
+    const earlier = origin && lastSaves.get(origin.saved);
+    const saving = this.#inOneSession(options, async (rows, copied) => {
+      // The second save of a double click must know what the first has written.
+      await Promise.allSettled([earlier]);
       const target = await this.#table.target(rows, id, waitOf(copied));
       const changed = changesSince(this.definition, target, origin, patch);
       const written = await this.#update(rows, target, changed, copied);
       this.#table.origins.noteSaved(id, origin, patch, Object.keys(changed));
       return written;
     });
+    if (origin !== undefined) lastSaves.set(origin.saved, saving);
+    return saving;
   };
 
   async #update(

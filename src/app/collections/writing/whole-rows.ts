@@ -13,7 +13,7 @@ import { suffixOf } from '../../../../crdts/rows/row-layout.ts';
 import { outputsOf } from '../reading/rows.ts';
 import type { Column, Definition } from '../schema/definition.ts';
 import { isSame, keyOf, type Parts } from '../schema/equality.ts';
-import { invalidRow, registerOf, type Target } from './edits.ts';
+import { invalidRow, registerOf, type Target, updateEdits } from './edits.ts';
 
 /** The version of a row that some values were copied from (reading/origins.ts). */
 export interface Origin {
@@ -39,6 +39,18 @@ export function changesSince(
   values: object,
 ): object {
   if (origin === undefined) return values;
+  if (origin.isGuessed && isSame(values, origin.row)) {
+    // This is a form without a change, or it sets the row back. So it may take back only what this collection has written.
+    const differs = (column: Column): boolean =>
+      column.type === 'stock'
+        ? !holds(target, column, origin.row[column.name])
+        : updateEdits(definition, target, { [column.name]: origin.row[column.name] }).length > 0;
+    const theirs = [...definition.columns.values()]
+      .filter((each) => !origin.saved.has(each.name) && differs(each))
+      .map(({ name }) => name);
+    if (theirs.length > 0) throw outdated(definition, theirs);
+    return values;
+  }
   const changes = Object.entries(values).flatMap(([name, value]: [string, unknown]) => {
     const column = definition.columns.get(name);
     if (column === undefined) return [[name, value]];

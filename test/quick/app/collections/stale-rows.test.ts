@@ -52,6 +52,23 @@ describe.each(['store', 'client'])('a whole row that is saved through a %s', (wa
     expect(theirs.get('t')).toMatchObject({ title: 'Mend', done: true, votes: 4, tags: ['home', 'urgent'] });
   });
 
+  test('counts once after a double click', async () => {
+    const { mine, theirs, row } = await openForm();
+    await Promise.all([1, 2].map(async () => mine.update('t', { ...row, votes: row.votes + 1 })));
+    expect(theirs.get('t')?.votes).toBe(4);
+  });
+
+  test('sets back only own changes if it is unchanged', async () => {
+    const { mine, theirs, row } = await openForm();
+    await expect(async () => mine.update('t', { ...row })).rejects.toThrow('done: has changed');
+    expect(theirs.get('t')).toMatchObject({ done: true, votes: 3 });
+    const other = (await mine.get('other'))!;
+    await mine.update('other', { ...other });
+    await mine.update('other', { title: 'Mend' });
+    await mine.update('other', { ...other });
+    expect(theirs.get('other')).toEqual(other);
+  });
+
   test('does not revert the save of an overlapping handler', async () => {
     const { mine, theirs, row } = await openForm();
     await mine.update('t', { ...row, title: 'Mend' });
@@ -115,6 +132,19 @@ test('a row counts as fresh if a query has just returned it, but not if only a s
   await nextTurn();
   for (const row of query.get()) void mine.update(row.id, { ...row, done: false, title: 'Again' });
   expect(theirs.count({ where: { done: false, title: 'Again' } }).get()).toBe(2);
+});
+
+test.each([true, false])('a count or a query of other rows makes no copy fresh (read again: %s)', async (isRead) => {
+  const store = await openStore({ storage: 'memory' });
+  const [mine, theirs] = [collection(store, tasks), collection(store, defineCollection('tasks', fields()))];
+  await mine.insert({ id: 'a' });
+  const old = mine.get('a')!;
+  await theirs.update('a', { done: true });
+  if (isRead) mine.get('a');
+  await nextTurn();
+  expect([mine.count({ where: { done: true } }).get(), mine.query({ where: { title: 'Tea' } }).get()]).toEqual([1, []]);
+  expect(codeThrown(() => mine.update('a', { ...old, title: 'Mend' }))).toBe('InvalidRow');
+  expect(theirs.get('a')?.done).toBe(true);
 });
 
 describe('a write to a missing row', () => {
