@@ -126,7 +126,7 @@ export async function invite({ dir, json, ...options }: InviteOptions): Promise<
   note(`Anyone who has this key can join the cluster as a member. ${use}:`);
   for (const line of lines.length > 0 ? lines : [key.text()]) await print(line);
   noteSharedSetup(setup);
-  if (saved !== undefined) return;
+  if (saved !== undefined && lines.length > 0) return;
   const ids = id === null ? '' : `, and cluster: '${id}'`;
   note('', `To join with your own program instead, pass this key to open() as the option key${ids}.`);
 }

@@ -1,5 +1,5 @@
 // Runs the logbook on this laptop, as a member of the cluster, and reads commands from the terminal.
-import { existsSync, mkdirSync } from 'node:fs';
+import { existsSync, mkdirSync, renameSync } from 'node:fs';
 import { readFile, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { createInterface } from 'node:readline';
@@ -43,8 +43,13 @@ const store = await open({
   discovery: flags.lan ? 'lan' : 'none',
   swarm: flags.swarm && (host ? { bootstrap: [{ host, port: Number(port) }] } : true),
 });
-// A given key replaces the saved one, which may have had a typo.
-if (givenKey || !existsSync(keyFile)) saveKey(keyFile, key, { replace: true });
+// Of two keys, either may be the wrong one, so the earlier one is kept too.
+if (existsSync(keyFile) && loadKey({ file: keyFile }).text() !== key.text()) {
+  const kept = `${keyFile}.${Date.now()}`;
+  renameSync(keyFile, kept);
+  console.error(`HEARSAY_KEY replaces this laptop's key. The earlier key is now in ${kept}.`);
+}
+if (!existsSync(keyFile)) saveKey(keyFile, key);
 const logbook = await openLogbook(store);
 
 /** Rows are shown by the end of their id, which stays the same when other laptops add rows. */

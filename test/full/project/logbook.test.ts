@@ -7,6 +7,7 @@ import { join, resolve } from 'node:path';
 import { createInterface } from 'node:readline';
 import { promisify } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
+import { generateKey, loadKey } from '../../../src/index.ts';
 import { startDht } from '../../support/network/swarm.ts';
 import { run } from '../../support/processes/cli-process.ts';
 
@@ -65,6 +66,20 @@ test('two laptops meet through hyperswarm, and share rows, the journal and a pho
   expect((await run(['find', 'conflicts', ...dir])).out).toBe('');
   expect(await Promise.all([ann.quit(), bob.quit()])).toEqual([0, 0]);
 }, 180_000);
+
+test('a laptop that is given another key keeps its earlier one', async () => {
+  const first = startLaptop(['--new']);
+  await first.type();
+  await first.quit();
+  const dir = join(first.cwd, '.hearsay');
+  const keyIn = (name: string): string => loadKey({ file: join(dir, name) }).text();
+  const [earlier, other] = [keyIn('cluster.key'), generateKey().text()];
+  const second = startLaptop(['--dir', dir], { HEARSAY_KEY: other });
+  await second.type();
+  await second.quit();
+  const files = readdirSync(dir).filter((name) => /^cluster\.key(\.\d+)?$/.test(name));
+  expect(files.sort().map(keyIn)).toEqual([other, earlier]);
+}, 60_000);
 
 test('its convergence test passes', async () => {
   // That fixes its seed.
