@@ -404,6 +404,7 @@ export class Collection<F extends Fields> extends Opaque {
     // Subscribers read the new version before this call returns, so that must come after the note.
     const unnote = origins.noteSaved(id, origin, changes, Object.keys(changed));
     const { results } = origins;
+    origins.results = undefined;
     try {
       return this.#update(target, changes, fields);
     } catch (error) {

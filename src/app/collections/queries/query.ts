@@ -90,7 +90,7 @@ export class Sorted {
 
   readonly rows = (): readonly AnyRow[] => {
     this.#shownRows = this.list().snapshot('rows', this.plan.limit, this.#shownRows);
-    this.#table.origins.noteResult(this.#shownRows);
+    this.#table.origins.noteResult(this, this.#shownRows);
     return this.#shownRows;
   };
 
@@ -102,7 +102,7 @@ export class Sorted {
       this.#shownPage = pageOf(this.first(this.plan.limit), this.plan, this.#shownPage);
       this.#pageChangeCount = this.#changeCount;
     }
-    this.#table.origins.noteResult(this.#shownPage!.rows);
+    this.#table.origins.noteResult(this, this.#shownPage!.rows);
     return this.#shownPage!;
   };
 
@@ -121,7 +121,7 @@ export class Sorted {
     }
     const found: ValidRow[] = [];
     for (const item of list) if (found.push(item) === count) break;
-    this.#table.origins.noteResult(found);
+    this.#table.origins.noteResult(this, found);
     return found;
   }
 

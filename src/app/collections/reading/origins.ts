@@ -19,7 +19,6 @@ const ORIGIN = Symbol('hearsay.origin');
 const HISTORIES_MAX = 10_000;
 /** Per row. Its oldest and its newest versions are kept. */
 const VERSIONS_MAX = 16;
-const RESULTS_MAX = 8;
 
 type Result = readonly { readonly id: string }[];
 const idsOfResults = new WeakMap<Result, ReadonlySet<string>>();
@@ -53,8 +52,8 @@ export class Origins {
   readonly #afterTurn: (end: () => void) => void;
   /** Stands for the running code, once that has read a row. */
   #turn: object | undefined;
-  /** What the last queries of the running code have returned, the latest first. */
-  results: readonly Result[] = [];
+  /** What each query has last returned to the running code. */
+  results: Map<object, Result> | undefined;
   /** By row id, the latest last. */
   readonly #histories = new Map<string, History>();
 
@@ -81,23 +80,23 @@ export class Origins {
   }
 
   /** Call with the rows that a query returns. */
-  noteResult(rows: Result): void {
-    if (this.#histories.size === 0 || this.results[0] === rows) return;
+  noteResult(query: object, rows: Result): void {
+    if (this.#histories.size === 0) return;
     this.#currentTurn();
-    this.results = [rows, ...this.results.slice(0, RESULTS_MAX - 1)];
+    (this.results ??= new Map()).set(query, rows);
   }
 
   /** Whether the running code has been given the row. */
   #isFresh(id: string, { readIn }: History): boolean {
     if (this.#turn !== undefined && readIn === this.#turn) return true;
-    return this.results.some((rows) => {
+    return [...(this.results?.values() ?? [])].some((rows) => {
       if (!idsOfResults.has(rows)) idsOfResults.set(rows, new Set(rows.map((row) => row.id)));
       return idsOfResults.get(rows)?.has(id);
     });
   }
 
   #currentTurn(): object {
-    if (this.#turn === undefined) this.#afterTurn(() => ([this.#turn, this.results] = [undefined, []]));
+    if (this.#turn === undefined) this.#afterTurn(() => (this.#turn = this.results = undefined));
     return (this.#turn ??= {});
   }
 

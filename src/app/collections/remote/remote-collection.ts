@@ -22,6 +22,7 @@ import { sendInGroups } from '../../../api/text/purge-groups.ts';
 import { notInTrash } from '../../../core/schema/deleting.ts';
 import { type Definition, type Reference } from '../schema/definition.ts';
 import { idToInsert, insertEdits, invalidId, noRow, type Target, updateEdits } from '../writing/edits.ts';
+import { unlessAborted } from '../../../platform/system/abort.ts';
 import { changesSince } from '../writing/whole-rows.ts';
 import type { Fields, Input, NumberName, Patch, Row, UniqueName } from '../schema/fields.ts';
 import { type Include, type Including, type Nothing, plansOfInclude, type RowWith } from '../queries/include.ts';
@@ -56,8 +57,8 @@ import type {
 import { addToGroup } from '../../../../crdts/ordered/groups.ts';
 import { isCascading } from '../../../core/schema/row-state.ts';
 
-/** The last update from a copy of a row, by `Origin.saved`. */
-const lastSaves = new WeakMap<object, Promise<RowWritten>>();
+/** Resolves once the updates from the copies of a row have ended, by `Origin.saved`. */
+const lastSaves = new WeakMap<object, Promise<void>>();
 
 /** A `Client`, one of its spaces, or a session. */
 export interface Remote {
@@ -306,14 +307,18 @@ export class RemoteCollection<F extends Fields> extends Opaque {
     const earlier = origin && lastSaves.get(origin.saved);
     const saving = this.#inOneSession(options, async (rows, copied) => {
       // The second save of a double click must know what the first has written.
-      await Promise.allSettled([earlier]);
+      if (earlier !== undefined) await unlessAborted(earlier, copied.signal);
       const target = await this.#table.target(rows, id, waitOf(copied));
       const changed = changesSince(this.definition, target, origin, patch);
       const written = await this.#update(rows, target, changed, copied);
       this.#table.origins.noteSaved(id, origin, patch, Object.keys(changed));
       return written;
     });
-    if (origin !== undefined) lastSaves.set(origin.saved, saving);
+    if (origin !== undefined)
+      lastSaves.set(
+        origin.saved,
+        Promise.allSettled([earlier, saving]).then(() => {}),
+      );
     return saving;
   };
 

@@ -9,7 +9,7 @@
 import type { HearsayError } from '../../../../crdts/errors/error.ts';
 import { parsePath } from '../../../../crdts/encoding/path.ts';
 import type { Value } from '../../../../crdts/encoding/value.ts';
-import { suffixOf } from '../../../../crdts/rows/row-layout.ts';
+import { ID, suffixOf } from '../../../../crdts/rows/row-layout.ts';
 import { outputsOf } from '../reading/rows.ts';
 import type { Column, Definition } from '../schema/definition.ts';
 import { isSame, keyOf, type Parts } from '../schema/equality.ts';
@@ -40,11 +40,12 @@ export function changesSince(
 ): object {
   if (origin === undefined) return values;
   if (origin.isGuessed && isSame(values, origin.row)) {
-    // This is a form without a change, or it sets the row back. So it may take back only what this collection has written.
+    if (target.stored.register(target.map + suffixOf(ID, 'register')).value === undefined) return {};
+    // This is a form without a change, or it sets the row back. So it may take back only what `update` has assigned here.
     const differs = (column: Column): boolean =>
       column.type === 'stock'
         ? !holds(target, column, origin.row[column.name])
-        : updateEdits(definition, target, { [column.name]: origin.row[column.name] }).length > 0;
+        : updateEdits(definition, target, { [ID]: target.id, [column.name]: origin.row[column.name] }).length > 0;
     const theirs = [...definition.columns.values()]
       .filter((each) => !origin.saved.has(each.name) && differs(each))
       .map(({ name }) => name);

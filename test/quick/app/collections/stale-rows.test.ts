@@ -3,7 +3,15 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
 import { Client } from '../../../../src/api/client/index.ts';
 import { refusedActions } from '../../../../src/app/accounts/index.ts';
-import { collection, counter, defineCollection, set, stock } from '../../../../src/app/collections/index.ts';
+import {
+  children,
+  collection,
+  counter,
+  defineCollection,
+  ref,
+  set,
+  stock,
+} from '../../../../src/app/collections/index.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { freePort } from '../../../support/network/ports.ts';
 import { afterEachTidy, codeThrown, later, openStore } from '../../../support/stores.ts';
@@ -25,7 +33,7 @@ describe.each(['store', 'client'])('a whole row that is saved through a %s', (wa
     for (const id of ['t', 'other']) await theirs.insert({ id, title: 'Roof', tags: ['home', 'old'], left: 5 });
     const row = (await mine.get('t'))!;
     await theirs.update('t', { done: true, votes: { add: 3 }, tags: { add: ['urgent'] }, left: { take: 1 } });
-    return { mine, theirs, row };
+    return { member, mine, theirs, row };
   }
 
   test('writes only what differs from the row that was read', async () => {
@@ -67,6 +75,22 @@ describe.each(['store', 'client'])('a whole row that is saved through a %s', (wa
     await mine.update('other', { title: 'Mend' });
     await mine.update('other', { ...other });
     expect(theirs.get('other')).toEqual(other);
+  });
+
+  test('can be saved unchanged although a field has the value of a newer app', async () => {
+    const { mine, member } = await openForm();
+    await collection(member, defineCollection('tasks', { done: '' })).update('other', { done: 'nearly' });
+    const row = (await mine.get('other'))!;
+    await mine.update('other', { title: 'Mend' });
+    await mine.update('other', { ...row });
+    expect(await mine.get('other')).toEqual(row);
+  });
+
+  test('is not found after a purge', async () => {
+    const { mine, theirs, row } = await openForm();
+    await theirs.delete('t');
+    await theirs.purge('t');
+    await expect(async () => mine.update('t', { ...row })).rejects.toMatchObject({ code: 'NotFound' });
   });
 
   test('does not revert the save of an overlapping handler', async () => {
@@ -145,6 +169,23 @@ test.each([true, false])('a count or a query of other rows makes no copy fresh (
   expect([mine.count({ where: { done: true } }).get(), mine.query({ where: { title: 'Tea' } }).get()]).toEqual([1, []]);
   expect(codeThrown(() => mine.update('a', { ...old, title: 'Mend' }))).toBe('InvalidRow');
   expect(theirs.get('a')?.done).toBe(true);
+});
+
+test('a row counts as fresh if any query of the turn has included it', async () => {
+  const store = await openStore({ storage: 'memory' });
+  const lists = defineCollection('lists', { name: '' });
+  const define = () => defineCollection('items', { title: '', done: false, list: ref(lists, { onDelete: 'cascade' }) });
+  const items = define();
+  const [parents, mine, theirs] = [collection(store, lists), collection(store, items), collection(store, define())];
+  const ids = [...'abcdefghijkl'];
+  for (const id of ids) await Promise.all([parents.insert({ id }), mine.insert({ id, list: id })]);
+  const read = () =>
+    ids.map((id) => parents.query({ where: { id }, include: { all: children(items) } }).get()[0]!.all[0]!);
+  const held = read();
+  for (const id of ids) await theirs.update(id, { done: true });
+  await nextTurn();
+  for (const row of read()) void mine.update(row.id, { ...row, done: false, title: 'Again' });
+  expect(theirs.count({ where: { done: false, title: 'Again' } }).get()).toBe(held.length);
 });
 
 describe('a write to a missing row', () => {
