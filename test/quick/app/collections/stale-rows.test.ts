@@ -177,7 +177,7 @@ test('a row counts as fresh if any query of the turn has included it', async () 
   const define = () => defineCollection('items', { title: '', done: false, list: ref(lists, { onDelete: 'cascade' }) });
   const items = define();
   const [parents, mine, theirs] = [collection(store, lists), collection(store, items), collection(store, define())];
-  const ids = [...'abcdefghijkl'];
+  const ids = Array.from({ length: 12 }, (_, i) => `row${i}`);
   for (const id of ids) await Promise.all([parents.insert({ id }), mine.insert({ id, list: id })]);
   const read = () =>
     ids.map((id) => parents.query({ where: { id }, include: { all: children(items) } }).get()[0]!.all[0]!);
