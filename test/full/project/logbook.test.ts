@@ -72,7 +72,7 @@ test('a laptop that is given another key keeps its earlier one', async () => {
   await first.type();
   await first.quit();
   const dir = join(first.cwd, '.hearsay');
-  const keyIn = (name: string): string => loadKey({ file: join(dir, name) }).text();
+  const keyIn = (name: string): string => loadKey({ file: join(dir, name) })!.text();
   const [earlier, other] = [keyIn('cluster.key'), generateKey().text()];
   const second = startLaptop(['--dir', dir], { HEARSAY_KEY: other });
   await second.type();
