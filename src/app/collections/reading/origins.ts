@@ -13,6 +13,7 @@ import { snapshotOfRow } from '../remote/snapshot.ts';
 import type { Definition } from '../schema/definition.ts';
 import { isPlain, isSame, type Parts } from '../schema/equality.ts';
 import { type Origin, outdated } from '../writing/whole-rows.ts';
+import { isChangedInPlace } from './mutable-parts.ts';
 
 const ORIGIN = Symbol('hearsay.origin');
 /** The histories of the rows that changed longest ago are forgotten beyond this number. */
@@ -158,7 +159,9 @@ export class Origins {
     if (names.filter((name) => !isSame(values[name], latest[name])).length < 2) return;
     for (const { row: held, written } of history.versions) {
       const row = held.deref() ?? latest;
-      const theirs = names.filter((name) => !isSame(row[name], latest[name]) && !written.has(name));
+      const theirs = names.filter(
+        (name) => !isSame(row[name], latest[name]) && !written.has(name) && !isChangedInPlace(row[name]),
+      );
       const reverted = theirs.filter((name) => isSame(values[name], row[name]));
       if (reverted.length === 0 || theirs.some((name) => isSame(values[name], latest[name]))) continue;
       if (!this.#isFresh(id, history)) throw outdated(this.#definition, reverted);

@@ -14,6 +14,7 @@ import type { Follow } from '../../live/live.ts';
 import type { Definition } from '../schema/definition.ts';
 import { Leftovers } from '../writing/leftovers.ts';
 import { parentsOf } from '../relations/parents.ts';
+import { noteMutableParts } from './mutable-parts.ts';
 import { type LastRead, Origins } from './origins.ts';
 import { Readings } from './readings.ts';
 import { canHave, mapOf, missingFor } from '../relations/relations.ts';
@@ -246,6 +247,7 @@ export class Table {
 
   #decode(id: string, records: RowRecords, previous: StoredRow | undefined): StoredRow | undefined {
     const row = this.#reader.read(id, records, previous, this.origins.mark);
+    if (typeof row === 'object') noteMutableParts(row.row);
     if (typeof row !== 'object') this.#forget(id);
     if (row === 'leftovers') {
       this.#leftovers.add(records.map);

@@ -17,6 +17,7 @@ import type { Origin } from '../writing/whole-rows.ts';
 import { lastPlan, type Placed } from '../writing/order.ts';
 import { isSelected } from '../queries/query.ts';
 import { listedIds, planOf, type QueryPlan } from '../queries/query-plan.ts';
+import { noteMutableParts } from '../reading/mutable-parts.ts';
 import { Origins } from '../reading/origins.ts';
 import { Readings } from '../reading/readings.ts';
 import { canHave, mapOf } from '../relations/relations.ts';
@@ -97,6 +98,7 @@ export class RemoteTable {
     for (const row of rows.slice(0, PAGE_ROWS)) {
       if (row === undefined) continue;
       this.origins.noteVersion(row.id, row);
+      noteMutableParts(row);
       this.#remember(row.id, snapshotOfRow(row));
     }
   }

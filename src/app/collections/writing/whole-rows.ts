@@ -10,6 +10,7 @@ import type { HearsayError } from '../../../../crdts/errors/error.ts';
 import { parsePath } from '../../../../crdts/encoding/path.ts';
 import type { Value } from '../../../../crdts/encoding/value.ts';
 import { ID, suffixOf } from '../../../../crdts/rows/row-layout.ts';
+import { isChangedInPlace } from '../reading/mutable-parts.ts';
 import { outputsOf } from '../reading/rows.ts';
 import type { Column, Definition } from '../schema/definition.ts';
 import { isSame, keyOf, type Parts } from '../schema/equality.ts';
@@ -39,7 +40,7 @@ export function changesSince(
   values: object,
 ): object {
   if (origin === undefined) return values;
-  if (origin.isGuessed && isSame(values, origin.row)) {
+  if (origin.isGuessed && isSame(values, origin.row) && !isChangedInPlace(origin.row)) {
     if (target.stored.register(target.map + suffixOf(ID, 'register')).value === undefined) return {};
     // This is a form without a change, or it sets the row back. So it may take back only what `update` has assigned here.
     const differs = (column: Column): boolean =>
@@ -59,6 +60,7 @@ export function changesSince(
     // If the field is as it was read, an earlier save has been refused or undone.
     const isSaved = origin.saved.has(name) && !holds(target, column, read);
     const base = isSaved ? origin.saved.get(name) : read;
+    if (!isSaved && isChangedInPlace(read)) return [[name, value]];
     if (isSame(value, base)) return [];
     if (origin.isGuessed && isSaved && isSame(value, read)) throw outdated(definition, [name]);
     if (column.type === 'set' && Array.isArray(value) && Array.isArray(base))

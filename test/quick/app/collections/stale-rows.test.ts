@@ -1,6 +1,7 @@
 /** A write from a row that is out of date, or to one that is missing, loses nobody's work. */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
+import { z } from 'zod';
 import { Client } from '../../../../src/api/client/index.ts';
 import { refusedActions } from '../../../../src/app/accounts/index.ts';
 import {
@@ -84,6 +85,33 @@ describe.each(['store', 'client'])('a whole row that is saved through a %s', (wa
     await mine.update('other', { title: 'Mend' });
     await mine.update('other', { ...row });
     expect(await mine.get('other')).toEqual(row);
+  });
+
+  test.each([{}, { title: 'Mend' }])('writes dates and bytes that were changed in place, with %j', async (more) => {
+    const member = await newMember();
+    const define = () =>
+      defineCollection('c', {
+        title: '',
+        done: false,
+        due: z.date(),
+        scan: z.object({ bytes: z.instanceof(Uint8Array) }),
+      });
+    const client = new Client(`http://127.0.0.1:${member.port}`);
+    const mine = way === 'store' ? collection(member, define()) : collection(client, define());
+    const theirs = collection(member, define());
+    await theirs.insert({ id: 't', due: new Date(1), scan: { bytes: Uint8Array.of(1) } });
+    const row = (await mine.get('t'))!;
+    await theirs.update('t', { done: true });
+    row.due.setTime(2);
+    row.scan.bytes[0] = 2;
+    await mine.update('t', { ...row, ...more });
+    const { due, done, scan } = theirs.get('t')!;
+    expect([+due, scan.bytes[0], done]).toEqual([2, 2, true]);
+
+    const saved = (await mine.get('t'))!;
+    await theirs.update('t', { due: new Date(3) });
+    await mine.update('t', { ...saved, title: 'Again' });
+    expect(theirs.get('t')).toMatchObject({ title: 'Again', due: new Date(3) });
   });
 
   test('is not found after a purge', async () => {
