@@ -2,14 +2,15 @@
  * Notices that an app has changed a part of a row in place, as with `row.due.setDate(1)`. Rows are frozen, but that does not
  * protect dates, bytes and instances of classes. Such a change alters the row and its copies alike, so comparing them misses it.
  */
-import { isPlain, keyOf } from '../schema/equality.ts';
+import { isPlain, keyOf, textOf } from '../schema/equality.ts';
 
 /** As of the last time that each part was known to show what is stored. */
 const fingerprints = new WeakMap<object, unknown>();
 
 function fingerprintOf(part: object): unknown {
   if (part instanceof Date) return part.getTime();
-  if (!(part instanceof Uint8Array)) return keyOf(part);
+  // The properties of an instance may include a cache that fills as it is read.
+  if (!(part instanceof Uint8Array)) return keyOf(textOf(part) ?? part);
   let hash = 0;
   for (let i = 0; i < part.length; i++) hash = (Math.imul(hash, 31) + part[i]!) | 0;
   return hash;

@@ -216,6 +216,26 @@ test('a row counts as fresh if any query of the turn has included it', async () 
   expect(theirs.count({ where: { done: false, title: 'Again' } }).get()).toBe(held.length);
 });
 
+test('an instance that fills a cache is not changed', async () => {
+  class Day {
+    cache = '';
+    readonly text: string;
+    constructor(date: Date) {
+      this.text = date.toISOString();
+    }
+    toJSON(): string {
+      return this.text;
+    }
+  }
+  const columns = { title: '', due: z.date().transform((date) => new Day(date)) };
+  const rows = collection(await openStore({ storage: 'memory' }), defineCollection('c', columns));
+  await rows.insert({ id: 't', due: new Date(1) });
+  const row = rows.get('t')!;
+  row.due.cache = 'Thursday';
+  await rows.update('t', { ...row, title: 'Mend' });
+  expect(rows.get('t')?.title).toBe('Mend');
+});
+
 describe('a write to a missing row', () => {
   test('throws while the row may still arrive, unless it is known to be gone', async () => {
     const leaf = await newLeaf(`ws://127.0.0.1:${await freePort()}`);
