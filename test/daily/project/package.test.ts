@@ -50,7 +50,7 @@ const papers = [
 ];
 /** What may be in the package besides its papers: the bundles, the source maps of the minified ones, types, and what the documents lead to. */
 const contents =
-  /^(dist\/(node|bin)\/.+\.js|dist\/browser\/.+\.js(\.map)?|dist\/types\/.+\.d\.ts|dist\/console\/.+|examples\/.+\.ts|examples\/README\.md|examples\/(accounts|frameworks|notes|python|shop|team|todo)\/.+|docs\/.+\.(md|png|svg)|ops\/.+)$/;
+  /^(dist\/(node|bin)\/.+\.js|dist\/browser\/.+\.js(\.map)?|dist\/types\/.+\.d\.ts|dist\/console\/.+|examples\/.+\.ts|examples\/README\.md|examples\/(accounts|frameworks|logbook|notes|python|shop|team|todo)\/.+|docs\/.+\.(md|png|svg)|ops\/.+)$/;
 
 /** Each one is somebody else's code in every user's process. */
 const runtimeDependencyCountMax = 11;
