@@ -44,7 +44,6 @@ test.skipIf(!hasRelease(PREVIOUS))(
 
     // The contents are now only on the older member, and their owner is gone.
     await newer.leave(WAIT);
-    await held.register('later').delete();
     const last: Store = await openMember(common, [older]);
     await allSettled([older, last]);
     const { files } = new Client(String(last.address)).space('team');
@@ -52,6 +51,7 @@ test.skipIf(!hasRelease(PREVIOUS))(
     await using space = await last.space('team');
     expect(fileRecordsIn(space)).toHaveLength(2 * RECORDS);
 
+    await held.register('later').delete();
     await held.close();
     await older.leave(WAIT);
     await eventually(() => expect(fileRecordsIn(space)).toHaveLength(RECORDS));
