@@ -35,6 +35,8 @@ export class StandardConnection implements Connection {
   send(bytes: Uint8Array): void {
     if (this.#end !== undefined) return;
     if (bytes.length > MESSAGE_BYTES_MAX) throw messageTooLong(bytes);
+    // A socket stops being open before its close event. A browser would drop the message, and log an error.
+    if (this.#socket.readyState >= this.#socket.CLOSING) return;
     this.#socket.send(bytes as Uint8Array<ArrayBuffer>);
     const { bufferedAmount } = this.#socket;
     if (bufferedAmount <= BUFFER_BYTES_MAX) return;
