@@ -72,7 +72,7 @@ export class Origins {
       asker === this ? (origin ??= { row, saved: new Map(), isGuessed: false }) : undefined;
   };
 
-  /** Call when a reader gets the current version of a row. Without `isAskedFor`, it may not pass that on to the app. */
+  /** Call when a reader gets the current version of a row. `isAskedFor` is false for a query, whose result may leave it out. */
   noteRead(id: string, isAskedFor = true): void {
     const history = this.#histories.get(id);
     if (history === undefined) return;

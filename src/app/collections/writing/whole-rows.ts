@@ -5,6 +5,7 @@
  *     the value equals the base                   nothing is written, so a double click is harmless
  *     it differs                                  it is written, and a counter or set gets the difference
  *     it is what was read, but the base is not    a change back. With a guessed origin it may be another copy's, and fails
+ *     it was changed in place                     it is written, because what was read is no longer known
  */
 import type { HearsayError } from '../../../../crdts/errors/error.ts';
 import { parsePath } from '../../../../crdts/encoding/path.ts';
@@ -40,19 +41,8 @@ export function changesSince(
   values: object,
 ): object {
   if (origin === undefined) return values;
-  if (origin.isGuessed && isSame(values, origin.row) && !isChangedInPlace(origin.row)) {
-    if (target.stored.register(target.map + suffixOf(ID, 'register')).value === undefined) return {};
-    // This is a form without a change, or it sets the row back. So it may take back only what `update` has assigned here.
-    const differs = (column: Column): boolean =>
-      column.type === 'stock'
-        ? !holds(target, column, origin.row[column.name])
-        : updateEdits(definition, target, { [ID]: target.id, [column.name]: origin.row[column.name] }).length > 0;
-    const theirs = [...definition.columns.values()]
-      .filter((each) => !origin.saved.has(each.name) && differs(each))
-      .map(({ name }) => name);
-    if (theirs.length > 0) throw outdated(definition, theirs);
-    return values;
-  }
+  if (origin.isGuessed && isSame(values, origin.row) && !isChangedInPlace(origin.row))
+    return changesOfUnchangedCopy(definition, target, origin, values);
   const changes = Object.entries(values).flatMap(([name, value]: [string, unknown]) => {
     const column = definition.columns.get(name);
     if (column === undefined) return [[name, value]];
@@ -71,6 +61,28 @@ export function changesSince(
     return [[name, { add: (value as number) - base }]];
   });
   return Object.fromEntries(changes) as object;
+}
+
+/** Such a copy is a form without an edit, or sets the row back. So it may take back only what `update` has assigned here. */
+function changesOfUnchangedCopy(
+  definition: Definition,
+  target: Target,
+  { row, saved }: Origin,
+  values: object,
+): object {
+  const exists = target.stored.register(target.map + suffixOf(ID, 'register')).value !== undefined;
+  if (!exists) return {};
+  const differs = (column: Column): boolean =>
+    column.type === 'stock'
+      ? !holds(target, column, row[column.name])
+      : // Without the id, an update of an invalid or conflicting field is a repair, which always writes.
+        updateEdits(definition, target, { [ID]: target.id, [column.name]: row[column.name] }).length > 0;
+  const theirs = [...definition.columns.values()].filter((each) => !saved.has(each.name) && differs(each));
+  if (theirs.length === 0) return values;
+  throw outdated(
+    definition,
+    theirs.map(({ name }) => name),
+  );
 }
 
 /** Whether the field shows this value now. */
