@@ -100,7 +100,7 @@ describe('files written by version 0.1.0c', () => {
   test('[STORAGE] compacting a store of format 5 migrates it, with all its data', async () => {
     const dir = await dirOfFormat(5);
     await compact({ dir });
-    expect(await formatOf(dir)).toBe('hearsay 8');
+    expect(await formatOf(dir)).toBe('hearsay 10');
     const store = await openStore({ dir, key });
     await expectFeatureData(store);
     await expectAgreedData(store);

@@ -1,7 +1,7 @@
 /**
  * Recognises a hearsay data file and its format, and rejects the files that this build must not open.
  *
- * The records are in the named database `records`. The root database has the key `format`, with a value such as `hearsay 7`.
+ * The records are in the named database `records`. The root database has the key `format`, with a value such as `hearsay 9`.
  * A database with other contents is not hearsay's and is left unchanged, except for `lock.mdb`, which every LMDB reader
  * writes.
  *
@@ -15,9 +15,11 @@
  *     hearsay 6    the same, once the number of copies has changed: holder lists then name it
  *     hearsay 7    all of that in the packed layout (../packed/packed-store.ts), without spaces
  *     hearsay 8    the same, once spaces are enabled, which a salvage must know
+ *     hearsay 9    like 7, but it may have entries that release 0.6.0 would misread
+ *     hearsay 10   the same, once spaces are enabled
  *
- * All of them can be read, and only 7 and 8 are written. An older store is migrated when it is opened for writing
- * (../migrations/packed-layout.ts).
+ * All of them can be read, and only 9 and 10 are written. When a store is opened for writing, 7 and 8 only get the new
+ * number, and older ones are migrated (../migrations/packed-layout.ts).
  */
 import { closeSync, openSync, readSync } from 'node:fs';
 import { HearsayError } from '../../../../crdts/errors/error.ts';
@@ -31,8 +33,8 @@ import type { Records, Root } from './lmdb-tree.ts';
 /** The named database that holds all data. */
 export const RECORDS = 'records';
 /** Raise it when older code could misread what newer code writes. */
-const FORMAT_VERSION = 8;
-export const SPACES_FORMATS: readonly string[] = ['hearsay 5', 'hearsay 6', SPACES_FORMAT];
+const FORMAT_VERSION = 10;
+export const SPACES_FORMATS: readonly string[] = ['hearsay 5', 'hearsay 6', 'hearsay 8', SPACES_FORMAT];
 
 /** Stored as the format while a store is being built. */
 const UNFINISHED = 'hearsay unfinished';
@@ -120,7 +122,7 @@ export function markFinished(root: Root, records: Records | undefined): void {
   writeFormat(root, SPACES_KINDS.some(isUsed) ? SPACES_FORMAT : PLAIN_FORMAT);
 }
 
-function writeFormat(root: Root, format: string): void {
+export function writeFormat(root: Root, format: string): void {
   root.transactionSync(() => {
     // The promise settles with the transaction. Returning it would make close() hang.
     void root.put(FORMAT_KEY, Buffer.from(format, 'latin1'));

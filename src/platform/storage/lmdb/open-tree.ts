@@ -15,13 +15,13 @@ import { CorruptStorage } from '../integrity/corrupt-storage.ts';
 import { FORMAT_KEY } from '../integrity/lmdb-file.ts';
 import { isSound, isSoundWhileWritten } from '../integrity/soundness.ts';
 import { checkRelaxedMarker, endRelaxed } from '../migrations/relaxed-marker.ts';
-import { isPackedFormat, PLAIN_FORMAT } from '../packed/formats.ts';
+import { isPackedFormat, PLAIN_FORMAT, WRITTEN_FORMATS } from '../packed/formats.ts';
 import { isFull } from '../disk-space.ts';
 import { corruptPageError, isDenied, lmdbFailure, notReadable, readerUnseen, storageFull } from '../storage-errors.ts';
 import { LOG_NAMES, LogFilesOfDirectory } from '../wal/log-files.ts';
 import { DATA_FILE, LOCK_FILE, statOf } from './directory.ts';
 import { openEnvironment } from './environment.ts';
-import { foreign, initFormat, readFormat, RECORDS, refuseFormat, refuseOtherFile } from './format.ts';
+import { foreign, initFormat, readFormat, RECORDS, refuseFormat, refuseOtherFile, writeFormat } from './format.ts';
 import { keyEncoder, LmdbTree, type Records, type Root } from './lmdb-tree.ts';
 import { type DirectoryLock, isLocked } from './lock.ts';
 import { closeToOthers, giveToOwner, makeOwned, OWNER_ONLY } from './owner.ts';
@@ -86,6 +86,13 @@ export async function openTree(
       if (format === null) await giveToOwner(dir, [DATA_FILE]);
       if (isUnsynced) await endRelaxed(dir, dataPath);
       format ??= initFormat(root, isUnfinished);
+      const written = WRITTEN_FORMATS.get(format) ?? format;
+      if (written !== format) {
+        // ⚑ damage-first: this write cannot wait for the check in the background.
+        if (ahead !== undefined && !isSound(dataPath, RECORDS)) throw corruptPageError(dir);
+        // ⚑ old-builds: the number changes before the first write.
+        writeFormat(root, (format = written));
+      }
     }
     const records = openRecords(root);
     // Otherwise each space that a device has ever opened keeps about 20 kB of memory.

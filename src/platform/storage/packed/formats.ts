@@ -1,10 +1,18 @@
 /**
- * The store formats (../lmdb/format.ts) that have the packed layout, which are those that are written. The layout applies
- * to two kinds of key: the records of a map, and the groups of the dot index. crdts/engine/key-layout.ts recognises both.
+ * The store formats (../lmdb/format.ts) that have the packed layout. The layout applies to two kinds of key: the records
+ * of a map, and the groups of the dot index. crdts/engine/key-layout.ts recognises both.
  */
 
-export const PLAIN_FORMAT = 'hearsay 7';
+export const PLAIN_FORMAT = 'hearsay 9';
 /** The format of a store that has held keys of spaces. A salvage must know that even if it has lost all those keys. */
-export const SPACES_FORMAT = 'hearsay 8';
+export const SPACES_FORMAT = 'hearsay 10';
 
-export const isPackedFormat = (format: string): boolean => format === PLAIN_FORMAT || format === SPACES_FORMAT;
+/** By each packed format, the one that its store has once it is opened for writing. */
+export const WRITTEN_FORMATS: ReadonlyMap<string, string> = new Map([
+  ['hearsay 7', PLAIN_FORMAT],
+  ['hearsay 8', SPACES_FORMAT],
+  [PLAIN_FORMAT, PLAIN_FORMAT],
+  [SPACES_FORMAT, SPACES_FORMAT],
+]);
+
+export const isPackedFormat = (format: string): boolean => WRITTEN_FORMATS.has(format);

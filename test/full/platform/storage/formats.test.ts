@@ -1,4 +1,4 @@
-/** The formats that are written: 7, 8 with spaces, and version 2 of a small browser store's frames. */
+/** The formats that are written: 9, 10 with spaces, and version 2 of a small browser store's frames. */
 import 'fake-indexeddb/auto';
 import { expect, test } from 'vitest';
 import { actorFrom } from '../../../../crdts/causality/dot.ts';
@@ -11,7 +11,7 @@ import { openIndexedDb } from '../../../../src/platform/storage/indexeddb/indexe
 import { RollingLog } from '../../../../src/platform/storage/indexeddb/rolling-log.ts';
 import { finishLmdb } from '../../../../src/platform/storage/lmdb/data-file.ts';
 import { openLmdb } from '../../../../src/platform/storage/lmdb/lmdb.ts';
-import { formatOf } from '../../../support/storage/format.ts';
+import { formatOf, putFormat } from '../../../support/storage/format.ts';
 import { afterEachTidy, temporaryDir } from '../../../support/stores.ts';
 
 afterEachTidy();
@@ -21,12 +21,12 @@ const [PLAIN, SPLIT] = ['r\0\0plain', 'n\0\0split'];
 test.each([
   ['goes directly to LMDB', 0],
   ['goes through the log', 20],
-])('a directory has format 7, and 8 once its first key of spaces %s', async (_, commitCount) => {
+])('a directory has format 9, and 10 once its first key of spaces %s', async (_, commitCount) => {
   const dir = temporaryDir();
   for (const [key, format] of [
-    [SPLIT, 'hearsay 7'],
-    ['Pc', 'hearsay 8'],
-    [PLAIN, 'hearsay 8'],
+    [SPLIT, 'hearsay 9'],
+    ['Pc', 'hearsay 10'],
+    [PLAIN, 'hearsay 10'],
   ] as const) {
     const storage = await openLmdb({ dir });
     for (const each of [...Array<string>(commitCount).fill(PLAIN), key]) {
@@ -39,9 +39,9 @@ test.each([
 });
 
 test.each([
-  [PLAIN, 'hearsay 7'],
-  [SPLIT, 'hearsay 7'],
-  ['Da', 'hearsay 8'],
+  [PLAIN, 'hearsay 9'],
+  [SPLIT, 'hearsay 9'],
+  ['Da', 'hearsay 10'],
 ])('a restored directory with the key %j has the format %s once it is finished', async (key, format) => {
   const dir = temporaryDir();
   const storage = await openLmdb({ dir, isUnfinished: true });
@@ -51,6 +51,23 @@ test.each([
   expect(await formatOf(dir)).toBe('hearsay unfinished');
   await finishLmdb(dir);
   expect(await formatOf(dir)).toBe(format);
+});
+
+test.each([
+  ['hearsay 7', 'hearsay 9'],
+  ['hearsay 8', 'hearsay 10'],
+])('a directory of format %s keeps it while it is read, and has %s before its first write', async (older, current) => {
+  const dir = temporaryDir();
+  const first = await openLmdb({ dir });
+  first.put(PLAIN, Uint8Array.of(1));
+  await first.commit();
+  await first.close();
+  await putFormat(dir, older);
+  for (const readOnly of [true, false]) {
+    const storage = await openLmdb({ dir, readOnly });
+    expect([await formatOf(dir), storage.get(PLAIN)]).toEqual([readOnly ? older : current, Uint8Array.of(1)]);
+    await storage.close();
+  }
 });
 
 test('a browser store goes on with frames of version 2 after one of version 1', () => {

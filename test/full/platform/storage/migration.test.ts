@@ -92,7 +92,7 @@ test('a compaction gives an older store the current format', async () => {
   const dir = copyFixture(KILLED_WITH_SPACES);
   const contents = await contentsOf(dir);
   await compact({ dir });
-  expect([await formatOf(dir), await contentsOf(dir)]).toEqual(['hearsay 8', contents]);
+  expect([await formatOf(dir), await contentsOf(dir)]).toEqual(['hearsay 10', contents]);
 });
 
 test.runIf(process.getuid?.() === 0).each([
@@ -177,15 +177,15 @@ describe.skipIf(process.platform === 'win32')('a kill during the migration', () 
       states.add([await formatOf(dir), ...names.toSorted()].join(' '));
       expect(await contentsOf(dir), `step ${step}`).toEqual(contents);
       await migrate(dir);
-      expect([await formatOf(dir), await contentsOf(dir)], `step ${step}`).toEqual(['hearsay 8', contents]);
+      expect([await formatOf(dir), await contentsOf(dir)], `step ${step}`).toEqual(['hearsay 10', contents]);
       expect(readdirSync(dir)).not.toContain('compacting');
     }
     expect([...states]).toEqual([
       'hearsay 6 log.0',
       'hearsay 6 compacting log.0',
-      'hearsay 8 compacting log.0',
-      'hearsay 8 compacting',
-      'hearsay 8',
+      'hearsay 10 compacting log.0',
+      'hearsay 10 compacting',
+      'hearsay 10',
     ]);
   });
 
@@ -283,6 +283,6 @@ describe('without room for the copy', () => {
     await expect(device.device.drop('team:1')).rejects.toMatchObject({ code: 'WritesUnsent' });
     leave(root, 16 * 2 ** 20);
     expect((await device.space('team:1')).map('row').get('text')).toBe('unsent');
-    expect(await formatOf(below)).toBe('hearsay 8');
+    expect(await formatOf(below)).toBe('hearsay 10');
   });
 });

@@ -223,7 +223,7 @@ describe('lmdb: opening', () => {
   });
 
   for (const [format, code] of [
-    ['hearsay 9', 'FormatTooNew'],
+    ['hearsay 11', 'FormatTooNew'],
     ['hearsay 999999', 'FormatTooNew'],
     ['hearsay x', 'FormatForeign'],
     ['somebody 1', 'FormatForeign'],

@@ -427,7 +427,7 @@ describe('a directory with a log', () => {
     const storage = await openLmdb({ dir });
     expect(listed(storage)).toEqual(all);
     await storage.close();
-    expect(await formatOf(dir)).toBe('hearsay 7');
+    expect(await formatOf(dir)).toBe('hearsay 9');
     expect(await look(dir)).toEqual(all);
   });
 });
