@@ -6,6 +6,7 @@
  *     npm run bench -- --only writes      one part (several: repeat it); an unknown name lists them
  *     npm run bench -- --quick            small numbers, one round: to see that it runs, not to quote
  *     npm run bench -- --runs 10000       the size of `age`; likewise --leaves, --members, --records (for `copies`, `deletes`, `import`, `mirror`, `rows`, `relations`, `growth`, `reload` and `distant`) and --spaces
+ *     npm run bench -- --part http        one interface or variation of `calls` (several: repeat it)
  *     npm run bench -- --rounds 3         the number of rounds for each median, instead of 5
  *     npm run bench -- --chart out.svg    also draws the headline comparisons; without --only, runs just their parts
  *
@@ -19,6 +20,7 @@ import { age } from './storage/age.ts';
 import { agreement } from './backend/agreement.ts';
 import { apps } from './apps/apps.ts';
 import { bundle } from './apps/bundle.ts';
+import { calls } from './calls/calls.ts';
 import { catchup } from './sync/catchup.ts';
 import { copies } from './sync/copies.ts';
 import { counters } from './crdts/counters.ts';
@@ -73,6 +75,7 @@ const GROUPS: readonly Group[] = [
   relations,
   deletes,
   growth,
+  calls,
   fetch,
   catchup,
   files,
@@ -118,6 +121,7 @@ const { values: options } = parseArgs({
     json: { type: 'boolean', default: false },
     quick: { type: 'boolean', default: false },
     only: { type: 'string', multiple: true },
+    part: { type: 'string', multiple: true },
     runs: { type: 'string' },
     leaves: { type: 'string' },
     members: { type: 'string' },
@@ -137,6 +141,7 @@ const effort: Effort = {
   isQuick: options.quick,
   rounds: options.rounds === undefined ? (options.quick ? 1 : 5) : integerOf('rounds'),
   sizes: sizesOf(),
+  parts: options.part ?? [],
 };
 const summary = effort.rounds === 1 ? 'one round' : `medians of ${effort.rounds} rounds`;
 const conditions = `${machine}, ${effort.isQuick ? '--quick: not to be quoted' : summary}`;

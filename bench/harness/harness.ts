@@ -17,6 +17,8 @@ export interface Effort {
   readonly rounds: number;
   /** Sizes from the command line. Each group that reads one has its own default. */
   readonly sizes: Readonly<Partial<Record<'runs' | 'leaves' | 'members' | 'records' | 'spaces', number>>>;
+  /** The parts of the group `calls` to run. Empty means all. */
+  readonly parts: readonly string[];
 }
 
 export type Limit = { readonly atLeast: number } | { readonly atMost: number };
