@@ -3,7 +3,7 @@ import { HearsayError } from '../../../../crdts/errors/error.ts';
 import type { AppStore } from '../../../api/store/app-store.ts';
 import { hubOf } from '../../live/hub.ts';
 import { type Live, LiveValue, reportErrors } from '../../live/live.ts';
-import { sharedSet, type UnsentKeys, unsentKeysOf } from '../../live/unsent/unsent-keys.ts';
+import { type UnsentKeys, unsentKeysOf } from '../../live/unsent/unsent-keys.ts';
 import { type Definition, isDefinition } from '../schema/definition.ts';
 import type { Fields } from '../schema/fields.ts';
 
@@ -49,6 +49,10 @@ function liveIds(unsent: UnsentKeys, layout: RowKeys): Live<ReadonlySet<string>>
     );
   });
 }
+
+/** Returns `before` if it has the same items as `after`, and otherwise `after`. */
+const sharedSet = (before: ReadonlySet<string>, after: ReadonlySet<string>): ReadonlySet<string> =>
+  before.size === after.size && [...after].every((item) => before.has(item)) ? before : after;
 
 /** Returns the id of the row that `key` is, or whose document or file it is. */
 function ownerOf({ name, documents, files }: RowKeys, key: string): string | undefined {

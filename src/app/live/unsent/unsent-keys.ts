@@ -29,10 +29,6 @@ export function unsentKeysOf(hub: Hub): UnsentKeys {
   return keys;
 }
 
-/** Returns `before` if it has the same items as `after`, and otherwise `after`. */
-export const sharedSet = (before: ReadonlySet<string>, after: ReadonlySet<string>): ReadonlySet<string> =>
-  before.size === after.size && [...after].every((item) => before.has(item)) ? before : after;
-
 export class UnsentKeys {
   readonly #source: Source;
   readonly #cursor: Cursor;
@@ -90,11 +86,12 @@ export class UnsentKeys {
       ...(isMoving ? this.#keys : []),
     ]);
     const unsent = clockFrom(here ?? replica.unsentEvents());
-    const isChanged = !isMoving && this.#recorded.update(replica, unsent);
+    const changed = [...(isMoving ? [] : this.#recorded.update(replica, unsent)), ...this.#others, ...others];
     this.#isStale = false;
-    if (!isChanged && sharedSet(this.#others, others) === this.#others) return;
     this.#others = others;
-    this.#keys = sharedSet(this.#keys, new Set([...this.#recorded.keys, ...others]));
+    // Most writes are to a key that is unsent already.
+    if (changed.some((key) => this.#keys.has(key) !== (others.has(key) || this.#recorded.has(key))))
+      this.#keys = new Set([...this.#recorded.keys, ...others]);
   }
 
   /** Wakes in a microtask, so that the writes of one loop cost one update. */
