@@ -31,10 +31,11 @@ export function checkEdits(parts: Parts, kind: 'insert' | 'update', id: string, 
     const { column } = reference;
     const parent = writtenIn(edits, column)?.value as string | undefined;
     if (parent === undefined) continue;
+    // A new row closes no cycle: a parent that cascades from it is missing.
     const issue = isMissing(column, parent)
       ? noRowIssue(reference, parent)
-      : cycleIssue(parentsOf(hub).records, reference, id, parent);
-    if (issue !== undefined) issues.push(issue);
+      : kind === 'update' && cycleIssue(parentsOf(hub).records, reference, id, parent);
+    if (issue) issues.push(issue);
   }
   for (const group of definition.uniqueGroups) {
     const written = writtenValues(definition, group, kind, edits);

@@ -31,8 +31,14 @@ import { mapOf } from './relations.ts';
 /** Beyond this many rows that were found missing, children are looked up for every row. */
 const MISSED_MAX = 10_000;
 
-/** The answers that are kept between two steps. */
-const KNOWN_MAX = 100_000;
+/** The records that kept answers may rest on. A row takes two or three. */
+const READ_MAX = 300_000;
+
+/** Rows with their earlier answers, which hold until one of the records that were read for them changes. */
+interface Snapshot extends RowSource {
+  readonly known: Known;
+  readonly read: ReadonlySet<Path>;
+}
 
 /** A reference in use, and how to find the rows that store one of some ids in it. */
 export interface Dependent {
@@ -58,10 +64,10 @@ export class Parents {
   #missed: Set<string> | null = new Set();
   /** The keys of the last purge, while they have no row. */
   #purged = new Set<string>();
-  /** The records with the answers since the last step. */
-  #snapshot: (RowSource & { readonly known: Known }) | undefined;
-  /** Like `records`, and notes the rows that it finds missing. */
-  readonly #noting: RowSource;
+  /** Without it, each insert into a tree would read all its ancestors. */
+  #snapshot: Snapshot | undefined;
+  /** For the array `Source.touched` of a running batch, which grows: how many of its paths the snapshot is checked against. */
+  readonly #checkedCounts = new WeakMap<readonly Path[], number>();
   /** The prefixes that the store held at the last step, so that reads do not change between steps. */
   #held: readonly string[] | null;
 
@@ -70,7 +76,6 @@ export class Parents {
     this.#held = this.#interests;
     const records: RecordSource = { entries: (path) => hub.source.entries(path), nowMs: () => Date.now() };
     this.records = { ...records, ...this.#rowsIn(records) };
-    this.#noting = { ...this.records, onMissing: this.#noteMissed };
     hub.attachRelations({
       withDependents: (paths) => this.#withDependents(paths),
       referencesTo: (row) => this.#referencesTo(nameAt(row, 0)),
@@ -96,10 +101,28 @@ export class Parents {
   }
 
   get #current(): RowSource {
-    if (this.#hub.source.isWriting) return this.#noting;
-    if (this.#snapshot === undefined || this.#snapshot.known.missing.size > KNOWN_MAX)
-      this.#snapshot = { ...this.#noting, known: nothingKnown() };
+    const { touched, shared } = this.#hub.source;
+    if (touched !== null) {
+      // A rule reads the store instead of the view, and before the write is applied.
+      if (shared.replica?.isInRule === true) return this.#newSnapshot();
+      this.#noteChanged(touched.slice(this.#checkedCounts.get(touched)));
+      this.#checkedCounts.set(touched, touched.length);
+    }
+    if (this.#snapshot === undefined || this.#snapshot.read.size > READ_MAX) this.#snapshot = this.#newSnapshot();
     return this.#snapshot;
+  }
+
+  #newSnapshot(): Snapshot {
+    const read = new Set<Path>();
+    const entries: RecordSource['entries'] = (path) => {
+      read.add(path);
+      return this.records.entries(path);
+    };
+    return { ...this.#rowsIn({ ...this.records, entries }), onMissing: this.#noteMissed, known: nothingKnown(), read };
+  }
+
+  #noteChanged(paths: readonly Path[]): void {
+    if (paths.some((path) => this.#snapshot?.read.has(path))) this.#snapshot = undefined;
   }
 
   readonly #noteMissed = (key: string): void => {
@@ -119,11 +142,14 @@ export class Parents {
   }
 
   #withDependents(changed: readonly Path[] | null): readonly Path[] | null {
-    this.#snapshot = undefined;
     const held = this.#held;
     this.#held = this.#interests;
     if (changed === null) this.#purged.clear();
-    if (changed === null || held !== this.#held) return null;
+    if (changed === null || held !== this.#held) {
+      this.#snapshot = undefined;
+      return null;
+    }
+    this.#noteChanged(changed);
     const added = new Set<Path>();
     try {
       for (let paths = changed; paths.length > 0; )
