@@ -94,16 +94,23 @@ const VALUE = 'a value';
 export const invalid = (what: string): HearsayError =>
   new HearsayError('InvalidValue', `Cannot store ${what}. Use JSON values, Uint8Array, Date or bigint.`);
 
-/** Throws `ValueTooLarge` if the writer holds more than `VALUE_BYTES_MAX`. */
-export function checkSize({ length }: Writer): void {
-  if (length > VALUE_BYTES_MAX) throw overLimit('ValueTooLarge', 'Value size in bytes', VALUE_BYTES_MAX, 'split it');
+/** Throws `ValueTooLarge` if the writer, with `moreBytes`, holds more than `VALUE_BYTES_MAX`. */
+export function checkSize({ length }: Writer, moreBytes = 0): void {
+  if (length + moreBytes > VALUE_BYTES_MAX)
+    throw overLimit('ValueTooLarge', 'Value size in bytes', VALUE_BYTES_MAX, 'split it');
 }
 
 /**
- * Appends the canonical encoding of `value`. Throws `InvalidValue` or `ValueTooDeep`, and `ValueTooLarge` to stop
- * runaway growth.
+ * Appends the canonical encoding of `value`. Throws `InvalidValue` or `ValueTooDeep`, and `ValueTooLarge` before it encodes a
+ * part that cannot fit. A few objects that reference each other many times can expand beyond any memory.
  */
 export function writeValue(writer: Writer, value: Value, depth = 0): void {
+  checkSize(writer, typeof value === 'string' || value instanceof Uint8Array ? value.length : 0);
+  writeUnlimited(writer, value, depth);
+}
+
+/** Like `writeValue`, but limits only the size of arrays and objects. */
+export function writeUnlimited(writer: Writer, value: Value, depth = 0): void {
   switch (typeof value) {
     case 'string':
       return writeText(writer, value);
@@ -132,8 +139,6 @@ function writeObject(writer: Writer, value: object | null, depth: number): void 
     return writeDouble(writer, value.getTime());
   }
   if (depth >= DEPTH_MAX) throw overLimit('ValueTooDeep', 'Value nesting depth', DEPTH_MAX, 'use a map');
-  // Check here too: a few objects that reference each other many times can expand beyond any memory.
-  checkSize(writer);
   if (Array.isArray(value)) {
     writer.byte(ARRAY);
     for (let i = 0; i < value.length; i++) writeValue(writer, value[i] as Value, depth + 1);
@@ -147,7 +152,7 @@ function writeObject(writer: Writer, value: object | null, depth: number): void 
   for (const key of Object.keys(fields).sort()) {
     const field = fields[key];
     if (field === undefined) continue;
-    writeText(writer, key);
+    writeValue(writer, key);
     writeValue(writer, field, depth + 1);
   }
   writer.byte(END);

@@ -2,7 +2,7 @@
 import { refuseOperationId } from '../../../crdts/handles/misplaced-options.ts';
 import type { FieldEdit } from '../../../crdts/rows/row-layout.ts';
 import type { Value } from '../../../crdts/encoding/value.ts';
-import { toJson } from '../http/json.ts';
+import { bodyEncoder, type Encode } from './body.ts';
 import type { TypeName, Written } from '../types/responses.ts';
 import { ClientError } from './http.ts';
 import type { TtlOption, WriteOptions } from './places.ts';
@@ -81,7 +81,8 @@ export async function sendBatch(
       waitMs: timeoutMs,
       signal,
     });
-  const json: JsonOperation[] = checked(operations).map(copyOf).map(jsonOf);
+  const encode = bodyEncoder();
+  const json: JsonOperation[] = checked(operations).map((each) => jsonOf(copyOf(each), encode));
   if (json.every(({ outline, force }) => (outline ?? force) === undefined)) return send(json);
   return requests.inOneTurn(async (turn) => {
     for (let body: typeof json | undefined = json; ; ) {
@@ -131,12 +132,12 @@ function copyOf(operation: BatchOperation): BatchOperation {
   return copy as unknown as BatchOperation;
 }
 
-function jsonOf(operation: BatchOperation): object {
+function jsonOf(operation: BatchOperation, encode: Encode): object {
   // Without a type, the node skips a value that equals the key's counter or set.
-  if (operation.op === 'set') return { ...withJsonValue(operation), type: operation.type ?? 'register' };
-  if (operation.type !== 'row') return withJsonValue(operation);
-  return { ...operation, id: undefined, edits: operation.edits?.map(withJsonValue) };
+  if (operation.op === 'set') return { ...withJsonValue(operation, encode), type: operation.type ?? 'register' };
+  if (operation.type !== 'row') return withJsonValue(operation, encode);
+  return { ...operation, id: undefined, edits: operation.edits?.map((edit) => withJsonValue(edit, encode)) };
 }
 
-const withJsonValue = (item: { readonly op: string; readonly value?: Value | undefined }): object =>
-  item.value === undefined ? { ...item } : { ...item, value: toJson(item.value) };
+const withJsonValue = (item: { readonly op: string; readonly value?: Value | undefined }, encode: Encode): object =>
+  item.value === undefined ? { ...item } : { ...item, value: encode(item.value) };

@@ -12,7 +12,8 @@
  * aborted call throws the reason of its signal.
  */
 import type { Value } from '../../../crdts/encoding/value.ts';
-import { fromJson, type Json, toJson } from '../http/json.ts';
+import { fromJson, type Json } from '../http/json.ts';
+import { sentJson } from './body.ts';
 import type { AgreementReport, InitOptions, RecoverOptions } from '../../runtime/coordination/operator.ts';
 import type { FeedOptions, OpenFeed } from '../../runtime/feed/contract.ts';
 import { withOwnSignal } from '../../platform/system/abort.ts';
@@ -319,7 +320,7 @@ export class Client extends RemoteSpace {
    * any write, a call that may have run is not repeated.
    */
   async call<Result = Value | undefined>(name: string, input?: Value, { signal }: CallOptions = {}): Promise<Result> {
-    const body = input === undefined ? { name } : { name, input: toJson(input) };
+    const body = input === undefined ? { name } : { name, input: sentJson(input) };
     const { result } = await this.#ask<{ result?: Json }>('POST', '/v1/call', { body, signal });
     return (result === undefined ? undefined : fromJson(result)) as Result;
   }

@@ -5,7 +5,8 @@
 import { refuseOperationId } from '../../../crdts/handles/misplaced-options.ts';
 import { Opaque } from '../../../crdts/handles/opaque.ts';
 import type { TakeOptions } from '../../../crdts/stocks/stock.ts';
-import { fromAnswer, type Json, toJson } from '../http/json.ts';
+import { fromAnswer, type Json } from '../http/json.ts';
+import { sentJson } from './body.ts';
 import { itemsOfFields } from '../../../crdts/lists/list-fields.ts';
 import type { Storable, Value } from '../../../crdts/encoding/value.ts';
 import type { StockReport } from '../../core/inspect/stock/stocks.ts';
@@ -156,8 +157,8 @@ export class RemoteRegister<T extends Storable<T> = Value> extends Handle {
     return (answer.conflicts ?? [answer.value]).map((value) => fromAnswer(value) as T);
   }
 
-  set(value: T, options: WriteOptions & TtlOption = {}): Promise<Written> {
-    return this.write('PUT', options, { value: toJson(value), ttlMs: options.ttlMs });
+  async set(value: T, options: WriteOptions & TtlOption = {}): Promise<Written> {
+    return this.write('PUT', options, { value: sentJson(value), ttlMs: options.ttlMs });
   }
 
   /** Removes the values that the node has seen; a concurrent `set` survives. */
@@ -285,15 +286,15 @@ export class RemoteSet<T extends Storable<T> = Value> extends Handle {
   }
 
   async has(element: T, options?: ReadOptions): Promise<boolean> {
-    return (await this.value(options, { element: JSON.stringify(toJson(element)) })) as boolean;
+    return (await this.value(options, { element: JSON.stringify(sentJson(element)) })) as boolean;
   }
 
-  add(element: T, options: WriteOptions & TtlOption = {}): Promise<Written> {
-    return this.write('POST', options, { op: 'add', value: toJson(element), ttlMs: options.ttlMs });
+  async add(element: T, options: WriteOptions & TtlOption = {}): Promise<Written> {
+    return this.write('POST', options, { op: 'add', value: sentJson(element), ttlMs: options.ttlMs });
   }
 
-  remove(element: T, options?: WriteOptions): Promise<Written> {
-    return this.write('POST', options, { op: 'remove', value: toJson(element) });
+  async remove(element: T, options?: WriteOptions): Promise<Written> {
+    return this.write('POST', options, { op: 'remove', value: sentJson(element) });
   }
 
   clear(options?: WriteOptions): Promise<Written> {
@@ -304,7 +305,7 @@ export class RemoteSet<T extends Storable<T> = Value> extends Handle {
   async *values(options: ReadOptions & PageOptions<T> = {}): AsyncGenerator<T, void> {
     const { limit, reverse, r, timeoutMs, signal } = options;
     const [after, until] = [options.after, options.until].map((each) =>
-      each === undefined ? undefined : JSON.stringify(toJson(each)),
+      each === undefined ? undefined : JSON.stringify(sentJson(each)),
     );
     const pages = itemsOf<Json>((query) => this.page({ r, timeoutMs, signal }, query), {
       after,
@@ -325,12 +326,12 @@ export class RemoteList<T extends Storable<T> = Value> extends Handle {
     return (Array.isArray(value) ? value : itemsOfFields(new Map(Object.entries(value ?? {})))) as T[];
   }
 
-  push(value: T, options: WriteOptions & TtlOption = {}): Promise<Written> {
-    return this.write('POST', options, { op: 'insert', value: toJson(value), ttlMs: options.ttlMs });
+  async push(value: T, options: WriteOptions & TtlOption = {}): Promise<Written> {
+    return this.write('POST', options, { op: 'insert', value: sentJson(value), ttlMs: options.ttlMs });
   }
 
-  insert(index: number, value: T, options: WriteOptions & TtlOption = {}): Promise<Written> {
-    return this.write('POST', options, { op: 'insert', value: toJson(value), index, ttlMs: options.ttlMs });
+  async insert(index: number, value: T, options: WriteOptions & TtlOption = {}): Promise<Written> {
+    return this.write('POST', options, { op: 'insert', value: sentJson(value), index, ttlMs: options.ttlMs });
   }
 
   move(index: number, to: number, options?: WriteOptions): Promise<Written> {

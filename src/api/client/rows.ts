@@ -11,7 +11,8 @@ import type { Value } from '../../../crdts/encoding/value.ts';
 import { withOwnSignal } from '../../platform/system/abort.ts';
 import { type BatchOperation, type RowOperation, sendBatch } from './batch.ts';
 import { ClientError, keySegment } from './http.ts';
-import { fromAnswer, type Json, toJson } from '../http/json.ts';
+import { fromAnswer, type Json } from '../http/json.ts';
+import { bodyEncoder } from './body.ts';
 import type { IndexAnswer, IndexRequest } from '../types/api-indexes.ts';
 import type { Page, TypeName, Written } from '../types/responses.ts';
 import { type DeleteOptions, type ReadOptions, RemotePlace, write, type WriteOptions } from './places.ts';
@@ -166,12 +167,12 @@ export class RemoteRows {
   async insert(key: string, edits: readonly FieldEdit[], options?: RowWriteOptions): Promise<Written> {
     // The caller may change its arguments while the call waits for its turn.
     const positions = options?.positions?.map((each) => ({ ...each }));
-    return writeRow(this.#requests, 'insert', key, edits.map(jsonEditOf), { ...withOwnSignal(options), positions });
+    return writeRow(this.#requests, 'insert', key, jsonOfEdits(edits), { ...withOwnSignal(options), positions });
   }
 
   /** Applies the edits in one batch, unless the row does not exist. */
   async update(key: string, edits: readonly FieldEdit[], options?: RowWriteOptions): Promise<RowWritten> {
-    return writeRow(this.#requests, 'update', key, edits.map(jsonEditOf), options);
+    return writeRow(this.#requests, 'update', key, jsonOfEdits(edits), options);
   }
 
   /** Moves a row to the trash, with as much of its cascade as the node knows. Does nothing if there is no such row. */
@@ -181,8 +182,10 @@ export class RemoteRows {
   }
 }
 
-const jsonEditOf = ({ value, ...edit }: FieldEdit): object =>
-  value === undefined ? edit : { ...edit, value: toJson(value) };
+function jsonOfEdits(edits: readonly FieldEdit[]): object[] {
+  const encode = bodyEncoder();
+  return edits.map(({ value, ...edit }) => (value === undefined ? edit : { ...edit, value: encode(value) }));
+}
 
 function writeRow(
   requests: Requests,

@@ -1,6 +1,7 @@
 /** The data API of one space. `Client` has it for the default space, and `client.space(name)` for a named one. */
 import { Opaque } from '../../../crdts/handles/opaque.ts';
-import { fromAnswer, type Json, toJson } from '../http/json.ts';
+import { fromAnswer, type Json } from '../http/json.ts';
+import { bodyEncoder, sentJson } from './body.ts';
 import type { Storable, Value } from '../../../crdts/encoding/value.ts';
 import type {
   BucketDigests,
@@ -292,8 +293,8 @@ export class RemoteSpace extends Keys {
   ): Promise<Written> {
     const body = {
       ...rest,
-      ...(value !== undefined && { value: toJson(value) }),
-      ...(element !== undefined && { element: toJson(element) }),
+      ...(value !== undefined && { value: sentJson(value) }),
+      ...(element !== undefined && { element: sentJson(element) }),
     };
     return this.#ask('POST', `/v1/resolve/${keySegment(key)}`, { query: { field: fields, type }, body, signal });
   }
@@ -368,7 +369,8 @@ export class RemoteSpace extends Keys {
   }
 
   /** Imports up to 1,000 exported items in one batch. Items that already match are skipped, as are files without contents. */
-  import(items: readonly ExportedItem[], { signal }: CallOptions = {}): Promise<ImportResult> {
+  async import(items: readonly ExportedItem[], { signal }: CallOptions = {}): Promise<ImportResult> {
+    const toJson = bodyEncoder();
     const sent = items.map(({ element, value, lacksContents: _, ...item }) => ({
       ...item,
       ...(element !== undefined && { element: toJson(element) }),

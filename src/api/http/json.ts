@@ -22,6 +22,9 @@ import { fromBase64, toBase64 } from '../../platform/system/base64.ts';
 
 export type Json = null | boolean | number | string | readonly Json[] | { readonly [key: string]: Json };
 
+/** The body size limit. It fits the largest value (1 MiB) even if each byte is escaped as 6 characters. */
+export const BODY_BYTES_MAX = 8 * 2 ** 20;
+
 /** Longer bigints use hexadecimal in both directions. Decimal conversion is quadratic and takes 6 ms at this length. */
 const BIGINT_DECIMAL_DIGITS_MAX = 100_000;
 const BIGINT_HEX_DIGITS_MAX = Math.floor(BIGINT_DECIMAL_DIGITS_MAX * 0.83);
@@ -41,12 +44,19 @@ const ANSWER_DEPTH_MAX = 1_000;
  * Returns the tagged JSON form of a value. Throws `InvalidValue` for an unsupported value, which JavaScript callers can
  * pass, and `ValueTooDeep` for a cyclic one.
  */
-export const toJson = (value: Value): Json => jsonOf(value, 0);
+export const toJson = (value: Value): Json => jsonOf(value, 0, () => {});
 
-function jsonOf(value: Value, depth: number): Json {
+/** Gets a lower bound of the JSON bytes of each part of a value, before that is encoded. It may throw. */
+type Count = (byteCount: number) => void;
+
+/** Like `toJson`, and reports the size as it goes. */
+export const toCountedJson = (value: Value, count: Count): Json => jsonOf(value, 0, count);
+
+function jsonOf(value: Value, depth: number, count: Count): Json {
+  count(typeof value === 'string' || value instanceof Uint8Array ? value.length + 1 : 1);
   if (typeof value === 'bigint') return { $bigint: bigintText(value) };
   if (typeof value === 'number') return Number.isFinite(value) ? value : { $number: String(value) };
-  if (typeof value === 'object' && value !== null) return objectToJson(value, depth);
+  if (typeof value === 'object' && value !== null) return objectToJson(value, depth, count);
   if (value === null || typeof value === 'boolean' || typeof value === 'string') return value;
   throw notStorable();
 }
@@ -56,17 +66,17 @@ const notStorable = (): HearsayError => invalid('Unsupported value.');
 const tooDeep = (): HearsayError =>
   overLimit('ValueTooDeep', 'Value nesting depth', DEPTH_MAX, 'flatten it, or use a map');
 
-function objectToJson(value: NonNullable<Value & object>, depth: number): Json {
+function objectToJson(value: NonNullable<Value & object>, depth: number, count: Count): Json {
   if (value instanceof Uint8Array) return { $bytes: toBase64(value) };
   if (value instanceof Date && !Number.isNaN(value.getTime())) return { $date: value.toISOString() };
   if (depth >= ANSWER_DEPTH_MAX) throw tooDeep();
   // Unlike `map`, `Array.from` also visits holes.
-  if (Array.isArray(value)) return Array.from(value as readonly Value[], (item) => jsonOf(item, depth + 1));
+  if (Array.isArray(value)) return Array.from(value as readonly Value[], (item) => jsonOf(item, depth + 1, count));
   const prototype: unknown = Object.getPrototypeOf(value);
   if (prototype !== null && Object.getPrototypeOf(prototype) !== null) throw notStorable();
   const fields: [string, Json][] = [];
   for (const [key, field] of Object.entries(value as Readonly<Record<string, Value | undefined>>)) {
-    if (field !== undefined) fields.push([key, jsonOf(field, depth + 1)]);
+    if (field !== undefined) fields.push([key, jsonOf(field, depth + 1, count)]);
   }
   return jsonObject(fields);
 }

@@ -9,11 +9,8 @@ import type { IncomingMessage } from 'node:http';
 import { finished } from 'node:stream';
 import { HearsayError, overLimit } from '../../../crdts/errors/error.ts';
 import { FairShare } from '../../core/cluster/fair-share.ts';
-import { checkNumbers, toJson } from './json.ts';
+import { BODY_BYTES_MAX, checkNumbers, toJson } from './json.ts';
 import { mismatchOf, type Schema } from './schema.ts';
-
-/** The body size limit. It fits the largest value (1 MiB) even if each byte is escaped as 6 characters. */
-export const BODY_BYTES_MAX = 8 * 2 ** 20;
 
 /**
  * Larger bodies are also checked against `ELEMENTS_MAX`. A valid body exceeds 2 MiB only through long, heavily escaped

@@ -6,7 +6,7 @@
  * and consumers keep the positions (src/runtime/feed/position.ts).
  */
 import { Reader, refuseUnless, Writer } from '../../../crdts/encoding/bytes.ts';
-import { readValue, type Value, writeValue } from '../../../crdts/encoding/value.ts';
+import { readValue, type Value, writeUnlimited } from '../../../crdts/encoding/value.ts';
 
 /** No value starts with these bytes. */
 const [ARRAY, OBJECT] = [0xfd, 0xfe];
@@ -21,7 +21,7 @@ export function pack(value: unknown): Uint8Array {
 
 function write(writer: Writer, value: Value): void {
   if (typeof value !== 'object' || value === null || value instanceof Uint8Array || value instanceof Date)
-    return writeValue(writer, value);
+    return writeUnlimited(writer, value);
   const items: readonly Value[] = Array.isArray(value) ? value : Object.entries(value).flat();
   writer.byte(Array.isArray(value) ? ARRAY : OBJECT);
   writer.varint(items.length);

@@ -1,4 +1,5 @@
 /** Copies the arguments of a call that reads them only after a request, when the caller may have changed them. */
+import { VALUE_BYTES_MAX } from '../../../../crdts/encoding/value.ts';
 import { refuseOperationId } from '../../../../crdts/handles/misplaced-options.ts';
 import { ID } from '../../../../crdts/rows/row-layout.ts';
 import { isPlain } from '../schema/equality.ts';
@@ -17,7 +18,7 @@ export function snapshotOfOptions(options: WriteOptions): WriteOptions {
 
 /**
  * Copies the fields of a row. A field's value is not copied if it is an instance of a class other than `Date` or
- * `Uint8Array`, because only its class knows how. The write refuses a cycle or too deep a value later, with its own error.
+ * `Uint8Array`, because only its class knows how. The write refuses a cycle or too deep or large a value later, with its own error.
  */
 export function snapshotOfRow<Values>(values: Values): Values {
   const isInstance = typeof values === 'object' && values !== null && !isPlain(values) && !Array.isArray(values);
@@ -31,7 +32,8 @@ export function snapshotOfRow<Values>(values: Values): Values {
 function copyOf(value: unknown, copies: Map<object, object>, depth: number): unknown {
   if (typeof value !== 'object' || value === null || depth >= DEPTH_MAX) return value;
   if (value instanceof AsInput) return new AsInput(copyOf(value.input, copies, depth + 1));
-  if (value instanceof Uint8Array) return Uint8Array.prototype.slice.call(value);
+  if (value instanceof Uint8Array)
+    return value.length > VALUE_BYTES_MAX ? value : Uint8Array.prototype.slice.call(value);
   if (value instanceof Date) return value.constructor === Date ? new Date(value) : value;
   if (!Array.isArray(value) && !isPlain(value)) return value;
   if (copies.has(value)) return copies.get(value);

@@ -2,6 +2,7 @@
  * Compares the values that validators take and return. Unlike `share` of live values, it compares class instances by
  * content: a transform returns a new `URL` each time, and a form library copies the values that it is given.
  */
+import { VALUE_BYTES_MAX } from '../../../../crdts/encoding/value.ts';
 import { isPlain, isSameArray } from '../../live/sharing.ts';
 import { keyOfQuery } from '../queries/query-key.ts';
 
@@ -15,7 +16,8 @@ const isObject = (value: unknown): value is object => typeof value === 'object' 
 export function isSame(a: unknown, b: unknown): boolean {
   if (a === b || Object.is(a, b)) return true;
   if (!isObject(a) || !isObject(b)) return false;
-  if (a instanceof Uint8Array && b instanceof Uint8Array) return isSameArray(a, b);
+  if (a instanceof Uint8Array || b instanceof Uint8Array)
+    return a instanceof Uint8Array && b instanceof Uint8Array && isSameArray(a, b);
   if (Array.isArray(a) && Array.isArray(b)) return a.length === b.length && a.every((item, i) => isSame(item, b[i]));
   if (!isPlain(a) || !isPlain(b)) return keyOf(a) === keyOf(b);
   return (
@@ -32,7 +34,9 @@ export const own = (value: unknown, key: string | number): unknown =>
 export function keyOf(value: unknown, parents: readonly object[] = []): string {
   if (!isObject(value) || value instanceof Date) return keyOfQuery(value);
   if (parents.includes(value)) return `parent ${parents.indexOf(value)}`;
-  if (value instanceof Uint8Array) return `bytes[${value.join()}]`;
+  // Bytes that are too large to store equal only themselves. Their text may exceed the length of a string.
+  if (value instanceof Uint8Array)
+    return value.length > VALUE_BYTES_MAX ? keyOfQuery(value.buffer) : `bytes[${value.join()}]`;
   const path = [...parents, value];
   const keysOf = (items: Iterable<unknown>): string => `[${Array.from(items, (item) => keyOf(item, path)).join()}]`;
   if (Array.isArray(value)) return keysOf(value);

@@ -6,7 +6,7 @@ import { encodeValue } from '../../../../crdts/types/register.ts';
 import { createApi } from '../../../../src/api/http/api.ts';
 import { gatewayOf } from '../../../../src/api/http/agreement/deciding.ts';
 import { frames } from '../../../../src/api/http/streams/events.ts';
-import { BODY_BYTES_MAX } from '../../../../src/api/http/request.ts';
+import { BODY_BYTES_MAX } from '../../../../src/api/http/json.ts';
 import { createHttpServer, listen } from '../../../../src/api/http/server/server.ts';
 import { generateKey, issueToken, type Store } from '../../../../src/index.ts';
 import { OPERATIONS_MAX } from '../../../../src/core/quorum/operations.ts';

@@ -11,7 +11,7 @@ import { isOnThisMachine } from '../../../../src/platform/auth/owner.ts';
 import { isOwnHost, refusalOfUpgrade } from '../../../../src/api/http/server/browsers.ts';
 import { Frames } from '../../../../src/api/http/streams/frames.ts';
 import { fromJson, toJson } from '../../../../src/api/http/json.ts';
-import { BODY_BYTES_MAX } from '../../../../src/api/http/request.ts';
+import { BODY_BYTES_MAX } from '../../../../src/api/http/json.ts';
 import { HttpMeter } from '../../../../src/platform/telemetry/http-meter.ts';
 import {
   answerWithoutUpgrade,
