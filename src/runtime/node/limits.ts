@@ -1,4 +1,7 @@
 /** The limits of a node, and the reason for each. */
+import { provisionalDot } from '../../../crdts/causality/provisional.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
+import type { Edit } from '../../../crdts/records/records.ts';
 
 /**
  * Operations per batch. A batch is one transaction and is held in memory, so a larger one would delay other writers.
@@ -7,6 +10,23 @@ export const BATCH_OPERATIONS_MAX = 10_000;
 
 /** Bytes of paths and values per batch. A single value can be up to 1 MiB. */
 export const BATCH_BYTES_MAX = 8 * 1024 * 1024;
+
+export function batchTooLarge(): HearsayError {
+  const text =
+    `The batch exceeds ${BATCH_OPERATIONS_MAX} operations or ${BATCH_BYTES_MAX} bytes. ` +
+    'Nothing was written. Split the batch.';
+  return new HearsayError('BatchTooLarge', text, { operationsMax: BATCH_OPERATIONS_MAX, bytesMax: BATCH_BYTES_MAX });
+}
+
+/** For the edits of one call, which are a batch also outside `batch()`. Throws `BatchTooLarge`. */
+export function checkBatch(edits: readonly Edit[]): void {
+  let byteCount = 0;
+  // Deciding against an empty record gives the size without a read.
+  for (const { path, decide } of edits) byteCount += path.length + (decide([], ANY_DOT)?.body.length ?? 0);
+  if (edits.length > BATCH_OPERATIONS_MAX || byteCount > BATCH_BYTES_MAX) throw batchTooLarge();
+}
+
+const ANY_DOT = provisionalDot('nobody', 1);
 
 /** Bytes that are written but not yet durable, all held in memory. Above this, writes throw `Overloaded`. */
 export const PENDING_BYTES_MAX = 64 * 1024 * 1024;

@@ -273,7 +273,7 @@ export class RemoteCollection<F extends Fields> extends Opaque {
     const { earlier, ...read } = withOwnSignal(options);
     const patch = snapshotOfRow(changes);
     const origin = this.#table.originOf(id, patch);
-    const target = await this.#table.target(this.#rows, id, read);
+    const target = await this.#table.target(this.#rows, id, read, origin ? undefined : patch);
     if (!target.exists) throw noRow(this.definition, id);
     const edits = this.#checked(
       id,
@@ -308,7 +308,7 @@ export class RemoteCollection<F extends Fields> extends Opaque {
     const saving = this.#inOneSession(options, async (rows, copied) => {
       // The second save of a double click must know what the first has written.
       if (earlier !== undefined) await unlessAborted(earlier, copied.signal);
-      const target = await this.#table.target(rows, id, waitOf(copied));
+      const target = await this.#table.target(rows, id, waitOf(copied), origin ? undefined : patch);
       const changed = changesSince(this.definition, target, origin, patch);
       const written = await this.#update(rows, target, changed, copied);
       this.#table.origins.noteSaved(id, origin, patch, Object.keys(changed));

@@ -11,7 +11,7 @@ import { withOwnSignal } from '../../../platform/system/abort.ts';
 import { soon } from '../../../platform/system/timers.ts';
 import type { Definition, Reference } from '../schema/definition.ts';
 import { type FieldValues, fieldValues } from '../reading/field-values.ts';
-import { type Target, withCleared } from '../writing/edits.ts';
+import { type Target, unscannedSets, withCleared } from '../writing/edits.ts';
 import { type Found, RemoteFinder } from '../indexes/remote-finder.ts';
 import type { Origin } from '../writing/whole-rows.ts';
 import { lastPlan, type Placed } from '../writing/order.ts';
@@ -130,16 +130,31 @@ export class RemoteTable {
     return found;
   }
 
-  /** Returns the row for an update, and whether it is stored, valid or not. */
-  async target(rows: RemoteRows, id: string, options?: ReadOptions): Promise<Target & { readonly exists: boolean }> {
-    const listed = await this.#fetch(rows, id, options);
+  /** Returns the row for an update, and whether it is stored, valid or not. With `changes`, it serves only those. */
+  async target(
+    rows: RemoteRows,
+    id: string,
+    options?: ReadOptions,
+    changes?: object,
+  ): Promise<Target & { readonly exists: boolean }> {
+    const unread = changes === undefined ? [] : unscannedSets(this.#definition, changes);
+    const listed = await this.#fetch(
+      rows,
+      id,
+      options,
+      this.#fields.filter((name) => !unread.includes(name)),
+    );
     const map = this.pathOf(id);
     const fields = new Map(listed.fields.map((each) => [map + suffixOf(each.field, each.type), each]));
     const stored: Target['stored'] = {
       register: (path) => ({ value: fields.get(path)?.value, hasConflict: fields.get(path)?.hasConflict === true }),
       counter: (path) => Number(fields.get(path)?.value ?? 0),
       stock: (path) => Number(fields.get(path)?.value ?? 0),
-      elements: (path) => ((fields.get(path)?.value ?? []) as readonly Value[]).map((each) => elementPath(path, each)),
+      // A named element counts as stored. The node skips the removal of one that is not.
+      elements: (path, among) =>
+        changes !== undefined && among !== undefined
+          ? [...among]
+          : ((fields.get(path)?.value ?? []) as readonly Value[]).map((each) => elementPath(path, each)),
     };
     const readings = this.#remembered.has(id) ? this.#readings : new Readings();
     const { isMissing } = await this.#missingFor(rows, [listed], options);
@@ -275,10 +290,10 @@ export class RemoteTable {
     return placed.sort((a, b) => compareRaw(a.position, b.position) || compareRaw(a.id, b.id));
   }
 
-  async #fetch(rows: RemoteRows, id: string, options?: ReadOptions): Promise<ListedRow> {
+  async #fetch(rows: RemoteRows, id: string, options?: ReadOptions, fields = this.#fields): Promise<ListedRow> {
     const key = this.keyOf(id);
     if (!isId(id)) return { key, fields: [] };
-    return rows.whole(await rows.get(key, { ...withOwnSignal(options), fields: this.#fields }), options);
+    return rows.whole(await rows.get(key, { ...withOwnSignal(options), fields }), options);
   }
 
   async #several(rows: RemoteRows, ids: readonly unknown[], options: ReadOptions): Promise<StoredRow[]> {

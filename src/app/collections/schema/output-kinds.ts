@@ -1,5 +1,5 @@
 /**
- * Finds the kinds of value that a validator can return. Standard Schema has no way to ask, and JSON Schema has no dates
+ * Finds the kinds of value that a validator can return, and whether it changes them. Standard Schema has no way to ask, and JSON Schema has no dates
  * or bigints, so this reads the structure that zod and valibot expose, and otherwise the Standard JSON Schema.
  *
  * Queries are refused by the answer, so it may have too many kinds but never too few. Trying sample values, as
@@ -55,12 +55,41 @@ function ofOwn(schema: Validator): readonly Kind[] {
   return ofValues(samples.filter((sample) => 'value' in schema['~standard'].validate(sample)));
 }
 
+/** False unless the validator is known to return each value that it accepts unchanged. */
+export function keepsInputs(schema: Validator): boolean {
+  const { vendor } = schema['~standard'];
+  if (vendor === 'hearsay') return true;
+  if (vendor === 'valibot') {
+    const { type, pipe: [first, ...steps] = [] } = schema as Valibot;
+    if (first !== undefined) return steps.every(isCheck) && keepsInputs(first);
+    return PRIMITIVES.includes(type) && !('fallback' in schema);
+  }
+  if (!('_zod' in schema)) return false;
+  const { def } = (schema as Zod)['_zod'];
+  // `trim` and the like overwrite the value. So may a custom check, and that of a URL.
+  const mayChange = ({ check, format }: ZodCheck): boolean =>
+    check === 'overwrite' || check === 'custom' || format === 'url';
+  const checks = [def, ...(def.checks ?? []).map((each) => each['_zod'].def)];
+  return PRIMITIVES.includes(def.type) && def.coerce !== true && !checks.some(mayChange);
+}
+
+const PRIMITIVES = ['string', 'number', 'bigint', 'boolean', 'date', 'enum', 'picklist', 'literal'];
+
+const isCheck = ({ kind }: { readonly kind: string }): boolean => kind === 'validation' || kind === 'metadata';
+
+interface ZodCheck {
+  readonly check?: string;
+  readonly format?: string;
+}
+
 /** Which of these properties exist depends on `type`. */
 interface Zod extends Validator {
   readonly _zod: {
     readonly values: ReadonlySet<unknown>;
-    readonly def: {
+    readonly def: ZodCheck & {
       readonly type: string;
+      readonly coerce?: boolean;
+      readonly checks?: readonly { readonly _zod: { readonly def: ZodCheck } }[];
       readonly innerType: Validator;
       readonly defaultValue?: unknown;
       readonly options: readonly Validator[];
@@ -105,7 +134,7 @@ interface Valibot extends Validator {
 function ofValibot(schema: Valibot): readonly Kind[] {
   if (schema.pipe !== undefined) {
     const [first, ...steps] = schema.pipe;
-    return steps.every(({ kind }) => kind === 'validation' || kind === 'metadata') ? kindsIn(first) : KINDS;
+    return steps.every(isCheck) ? kindsIn(first) : KINDS;
   }
   switch (schema.type) {
     case 'optional':

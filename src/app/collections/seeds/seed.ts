@@ -18,6 +18,7 @@ import { markerPathOf } from '../../../../crdts/rows/seed-marker.ts';
 import { addValue, encodeValue, setRegister } from '../../../../crdts/types/register.ts';
 import type { AppStore } from '../../../api/store/app-store.ts';
 import { newId } from '../../../platform/system/row-ids.ts';
+import { checkBatch } from '../../../runtime/node/limits.ts';
 import type { Write } from '../../../runtime/node/write.ts';
 import { hubOf } from '../../live/hub.ts';
 import { unrecorded } from '../../live/unrecorded.ts';
@@ -109,6 +110,7 @@ function startersOf({ table }: Parts, rows: readonly object[]): Starter[] {
       position = positionAfter(position, id);
       edits.push(asDefault(setRegister(map + ORDER_SUFFIX, position, 0)));
     }
+    checkBatch(edits);
     return { id, map, marker, fields, edits };
   });
 }
