@@ -23,8 +23,9 @@ export interface Host<W> {
   entries(path: Path): readonly Entry[];
   /**
    * Yields the records with `start` <= path < `end`, in path order or reversed. It is safe to write while iterating.
+   * With `maySkip`, it may leave out records that are not present.
    */
-  scan(start: Path, end: Path, reverse?: boolean): Iterable<readonly [Path, readonly Entry[]]>;
+  scan(start: Path, end: Path, reverse?: boolean, maySkip?: boolean): Iterable<readonly [Path, readonly Entry[]]>;
   /** A token that stays the same only while no record changes, so that earlier reads can be reused. Undefined if the host cannot tell. */
   readonly revision?: object | undefined;
   /** Applies the edits atomically. */
@@ -156,6 +157,7 @@ export function* groupsIn<T>(
       reverse || group < first ? first : endOfPrefix(group),
       reverse && group < last ? group : last,
       reverse,
+      true,
     );
     for (const [path, entries] of records) {
       if (path.startsWith(group)) {

@@ -69,8 +69,8 @@ export class MovingHost implements WritingHost {
     return this.#reading?.entries(path) ?? [];
   }
 
-  scan(start: Path, end: Path, reverse?: boolean): Iterable<readonly [Path, readonly Entry[]]> {
-    return this.#reading?.scan(start, end, reverse) ?? [];
+  scan(start: Path, end: Path, reverse?: boolean, maySkip?: boolean): Iterable<readonly [Path, readonly Entry[]]> {
+    return this.#reading?.scan(start, end, reverse, maySkip) ?? [];
   }
 
   get revision(): object | undefined {

@@ -523,7 +523,7 @@ export class Node extends ReplicaView {
 
   #fail(cause: unknown, failure = failureOf(cause), { isStorageIntact = false } = {}): void {
     // The storage may roll back uncommitted data without notifying the engine.
-    this.#replica.engine.lists.forget('');
+    this.#replica.engine.forgetShown('');
     if (this.#state === 'failed' || this.#state === 'closed') return;
     const isClosing = this.#state === 'closing';
     this.#state = 'failed';

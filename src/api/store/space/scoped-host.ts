@@ -83,8 +83,8 @@ export class ScopedHost implements WritingHost {
     return this.#readable.entries(path);
   }
 
-  scan(start: Path, end: Path, reverse?: boolean): Iterable<readonly [Path, readonly Entry[]]> {
-    return this.#readable.scan(start, end, reverse);
+  scan(start: Path, end: Path, reverse?: boolean, maySkip?: boolean): Iterable<readonly [Path, readonly Entry[]]> {
+    return this.#readable.scan(start, end, reverse, maySkip);
   }
 
   nowMs(): number {

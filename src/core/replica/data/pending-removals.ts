@@ -69,13 +69,13 @@ export class PendingRemovals {
     this.#lastId++;
     this.#byId.set(this.#lastId, removal);
     this.#engine.store.put(this.#keys + keyOfNumber(this.#lastId), encodeRemoval(removal));
-    this.#engine.lists.forget(removal.prefix);
+    this.#engine.forgetShown(removal.prefix);
     return this.#lastId;
   }
 
   delete(id: RemovalId): void {
     // Corrupt records were not removed and become visible again.
-    this.#engine.lists.forget(this.#byId.get(id)?.prefix ?? '');
+    this.#engine.forgetShown(this.#byId.get(id)?.prefix ?? '');
     this.#byId.delete(id);
     this.#engine.store.delete(this.#keys + keyOfNumber(id));
   }

@@ -7,12 +7,16 @@
  */
 import { type Deadline, deadlineOf, isHiddenBy } from '../../../../crdts/deadlines/deadline.ts';
 import type { Engine } from '../../../../crdts/engine/engine.ts';
-import { hide } from '../../../../crdts/records/hidden.ts';
+import { isPresent } from '../../../../crdts/handles/host.ts';
+import { hide, unhide } from '../../../../crdts/records/hidden.ts';
 import { keyPrefixOf, type Path, SYSTEM } from '../../../../crdts/encoding/path.ts';
 import type { Entry, StoredRecord } from '../../../../crdts/records/record.ts';
 import { isLedgerPath } from '../../../../crdts/stocks/stock-path.ts';
 import type { PendingRemovals } from './pending-removals.ts';
 import { isMarkPath } from '../../../../crdts/deletes/mark-path.ts';
+
+/** What has expired does not count: a deadline can be extended, and a wall clock set back. */
+const isBlank = ([path, entries]: readonly [Path, readonly Entry[]]): boolean => !isPresent(path, unhide(entries), 0);
 
 export class ShownRecords {
   readonly #engine: Engine;
@@ -33,7 +37,13 @@ export class ShownRecords {
     return this.of(path, this.#engine.read(path));
   }
 
-  *scan(start: Path, end: Path, reverse = false): Generator<readonly [Path, readonly Entry[]]> {
+  /** See `Host`. */
+  scan(start: Path, end: Path, reverse = false, maySkip = false): Generator<readonly [Path, readonly Entry[]]> {
+    if (!maySkip) return this.#scan(start, end, reverse);
+    return this.#engine.blanks.scan((from, to) => this.#scan(from, to, reverse), isBlank, start, end, reverse);
+  }
+
+  *#scan(start: Path, end: Path, reverse: boolean): Generator<readonly [Path, readonly Entry[]]> {
     for (const [path, record] of this.#engine.records(start, end, reverse)) yield [path, this.of(path, record)];
   }
 
