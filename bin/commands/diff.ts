@@ -244,7 +244,9 @@ type Contents = 'equal' | 'lost' | 'a part' | 'unknown';
 async function contentsOf(first: Side, second: Side): Promise<Contents> {
   const [a, b] = await Promise.all([first.source.client.status(), second.source.client.status()]);
   if (a.clock !== b.clock) return 'unknown';
-  if (a.fingerprint === b.fingerprint) return 'equal';
+  const isComparable = (a.fingerprintVersion ?? 1) === (b.fingerprintVersion ?? 1);
+  if (isComparable ? a.fingerprint === b.fingerprint : (await digestedContentsOf(first, second)) === 'equal')
+    return 'equal';
   // Causal context can explain a difference. It stays for good if it names an event that was lost, as in a restore.
   if (a.hasResidue || b.hasResidue) return 'unknown';
   return a.role === 'leaf' || b.role === 'leaf' ? 'a part' : 'lost';

@@ -27,6 +27,7 @@ import { dialInTheOpen, dialSocket } from './platform/socket.ts';
 import { type LoadedSpaces, type SpacesHome, spacesOnDemand } from './spaces/spaces-of-tab.ts';
 import { pageAgreement } from './store/stand-ins.ts';
 import { TabCoordinator } from './tabs/tab-coordinator.ts';
+import { WorkLock } from './status/work-lock.ts';
 import { TabStore } from './store/tab-store.ts';
 import { outboxOf } from './storage/file-entries.ts';
 import { statingVersion } from '../platform/transport/app-version.ts';
@@ -61,7 +62,9 @@ export async function openOn(page: Platform, options: OpenOptions): Promise<Stor
   const token = options.token ?? (await invited(name, join));
   const { config, seal } = await configured({ ...options, token });
   const { storage } = config;
-  const platform = config.journal ? { ...page, makeRole: (await import('./store/journal.ts')).roleWithJournal } : page;
+  const withRole = config.journal ? { ...page, makeRole: (await import('./store/journal.ts')).roleWithJournal } : page;
+  // The browser answers while the database is being read.
+  const hasOlderTab = storage === null && new WorkLock(name).mayHaveOlderTab();
   const user = config.user ?? config.token?.claims.user;
   // This tab's connection options, in the form that tabs of all releases exchange (connection-options.ts). JSON omits a
   // token function, so `renews` says that there is one.
@@ -90,6 +93,7 @@ export async function openOn(page: Platform, options: OpenOptions): Promise<Stor
     { isOpen, connectionOptions, relay, warn = page.warn, ...parts }: Parameters<OpenStore>[1],
   ): Promise<OpenedStore & { home: SpacesHome }> => {
     const { config, seal, renews } = await current(connectionOptions, isOpen);
+    const platform = { ...withRole, keepsOldFingerprint: await hasOlderTab };
     let home!: SpacesHome;
     const opened = await openLocalStore({
       ...parts,

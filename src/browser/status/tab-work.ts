@@ -74,7 +74,7 @@ export class TabWork {
   /** `spaces` returns those that this tab has open. The default space is ''. With `only`, this tab ignores the others. */
   constructor(name: string, spaces: () => (readonly [name: string, work: SpaceWork])[], only?: string) {
     this.#only = only;
-    this.#lock = new WorkLock(`hearsay: ${name} (work) `);
+    this.#lock = new WorkLock(name);
     this.#spaces = spaces;
     this.#channel = new BroadcastChannel(`hearsay: ${name} (work)`);
     this.#channel.onmessage = ({ data }) => this.#received(data as Report);

@@ -2,7 +2,7 @@
  * A tab holds a Web Lock while it has the store open. The lock's name is its last report (tab-work.ts). The browser releases
  * the lock if the tab crashes, so the others can tell that from a tab that hangs.
  *
- * Tabs of other releases parse the lock's name, so its format must not change.
+ * Tabs of other releases parse the lock's name, so items may only be appended. Up to 0.6.0, it has no fourth item.
  */
 
 export interface TabState {
@@ -16,8 +16,8 @@ export class WorkLock {
   readonly #prefix: string;
   #held: { readonly name: string; readonly release: () => void } | undefined;
 
-  constructor(prefix: string) {
-    this.#prefix = prefix;
+  constructor(name: string) {
+    this.#prefix = `hearsay: ${name} (work) `;
   }
 
   /** False without Web Locks, as over plain HTTP. */
@@ -26,7 +26,7 @@ export class WorkLock {
   }
 
   hold(tab: string, { busy, isHidden }: TabState): void {
-    const name = this.#prefix + JSON.stringify([tab, busy, isHidden]);
+    const name = this.#prefix + JSON.stringify([tab, busy, isHidden, true]);
     if (this.#held?.name === name) return;
     this.release();
     // Without `query`, no tab could see the lock.
@@ -44,13 +44,23 @@ export class WorkLock {
 
   /** Returns the state of each tab that holds a lock. */
   async holders(): Promise<Map<string, TabState>> {
+    return new Map((await this.#reports())?.map(([tab, busy, isHidden]) => [tab, { busy, isHidden }]));
+  }
+
+  /** Resolves with true if a tab of 0.6.0 has the store open, or if the browser cannot tell. */
+  async mayHaveOlderTab(): Promise<boolean> {
+    return (await this.#reports())?.some((report) => report.length < 4) ?? true;
+  }
+
+  /** Undefined if the locks cannot be listed. */
+  async #reports(): Promise<[tab: string, busy: string[], isHidden: boolean, isNewer?: true][] | undefined> {
     try {
-      const names = (await this.#locks?.query())?.held?.map(({ name = '' }) => name) ?? [];
-      const own = names.filter((name) => name.startsWith(this.#prefix));
-      const reports = own.map((name) => JSON.parse(name.slice(this.#prefix.length)));
-      return new Map(reports.map(([tab, busy, isHidden]) => [tab, { busy, isHidden }]));
+      const names = (await this.#locks?.query())?.held?.map(({ name = '' }) => name);
+      return names
+        ?.filter((name) => name.startsWith(this.#prefix))
+        .map((name) => JSON.parse(name.slice(this.#prefix.length)));
     } catch {
-      return new Map();
+      return undefined;
     }
   }
 }

@@ -116,6 +116,8 @@ interface MemberSets {
   readonly node: string;
   readonly established: ReadonlySet<string>;
   readonly current: ReadonlySet<string>;
+  /** Whether all other current members have `NodeRecord.canRehash`. */
+  readonly canRehash: boolean;
 }
 
 export class Identity {
@@ -408,7 +410,13 @@ export class Identity {
       if (isEstablished(entry) && entry.node !== node) established.add(entry.node);
       if (isCurrent(entry)) current.add(entry.node);
     }
-    return (this.#sets = { table, node, established, current });
+    const canRehash = table.every((each) => each.canRehash || each.entry.node === node || !isCurrent(each.entry));
+    return (this.#sets = { table, node, established, current, canRehash });
+  }
+
+  /** The highest version of the fingerprint that all current members know. */
+  get sharedFingerprintVersion(): 1 | 2 {
+    return this.#memberSets().canRehash ? 2 : 1;
   }
 
   /** Call when the node has caught up with a current member or is standalone. */
@@ -434,7 +442,10 @@ export class Identity {
   /** True if the table's entry for this node differs from what the node advertises, and so must be refuted. */
   get needsRefutation(): boolean {
     const { self } = this;
-    return this.isKnown && self.status !== 'removed' && !this.#isIntended(self);
+    if (!this.isKnown || self.status === 'removed') return false;
+    // After an upgrade, the other members wait for `canRehash`.
+    const isOutdated = this.#nodes.get(this.#node)?.canRehash !== true && isCurrent(self) && this.members().size > 1;
+    return isOutdated || !this.#isIntended(self);
   }
 
   /** Starts a run: takes a new actor and writes the node record as its first event. */
@@ -478,7 +489,7 @@ export class Identity {
     const { status, addresses } = this.#intent;
     const next = this.isKnown && this.#isIntended(this.self) ? incarnation : incarnation + 1;
     const value: Value[] = [name, role, encodeRuns(runs), next, MEMBER_STATUSES.indexOf(status), [...addresses]];
-    if (this.#listedSeeds.length > 0) value.push([...this.#listedSeeds]);
+    if (role === 'member') value.push(this.#listedSeeds.length > 0 ? [...this.#listedSeeds] : null, true);
     write(setRegister(pathOfNode(this.#node), value, 0));
   }
 

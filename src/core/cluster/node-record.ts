@@ -36,6 +36,8 @@ export interface NodeRecord {
   readonly runs: readonly Run[];
   /** The ids of the seeds that the node has reached, if it may lead its cluster (lineage.ts). */
   readonly seeds?: readonly string[];
+  /** Set for a member that knows version 2 of the fingerprint (src/core/repair/dot-hash.ts). */
+  readonly canRehash?: true;
 }
 
 /** The most seeds per node. Further join addresses are dialled too, but cannot move a cluster. */
@@ -64,6 +66,7 @@ export function encodeRuns(runs: readonly Run[]): Uint8Array {
 export function recordOf(node: string, row: StoredRecord | null | undefined): NodeRecord | undefined {
   let entry: MemberEntry | undefined;
   let seeds: NodeRecord['seeds'];
+  let canRehash = true;
   const runs = new Map<Actor, Run>();
   for (const { kind, body } of row?.entries ?? []) {
     const version = kind === 'live' ? readRecord(node, body) : null;
@@ -71,8 +74,9 @@ export function recordOf(node: string, row: StoredRecord | null | undefined): No
     entry = entry === undefined ? version.entry : mergeEntries(entry, version.entry);
     for (const run of version.runs) addRun(runs, run);
     seeds ??= version.seeds;
+    canRehash &&= version.canRehash === true;
   }
-  return entry && { entry, runs: [...runs.values()], ...(seeds && { seeds }) };
+  return entry && { entry, runs: [...runs.values()], ...(seeds && { seeds }), ...(canRehash && { canRehash }) };
 }
 
 function addRun(runs: Map<Actor, Run>, { actor, sinceMs, ended }: Run): void {
@@ -84,7 +88,16 @@ export function readRecord(node: string, body: Uint8Array): NodeRecord | null {
   try {
     // Records from the earliest builds end after the runs.
     const items = decodeValue(body) as unknown[];
-    const [name, role, packed, incarnation = 0, rank = MEMBER_STATUSES.indexOf('up'), addresses = [], seeds] = items;
+    const [
+      name,
+      role,
+      packed,
+      incarnation = 0,
+      rank = MEMBER_STATUSES.indexOf('up'),
+      addresses = [],
+      seeds,
+      canRehash,
+    ] = items;
     if (typeof name !== 'string' || (role !== 'member' && role !== 'leaf') || !(packed instanceof Uint8Array))
       return null;
     const status = statusOf(rank);
@@ -96,7 +109,12 @@ export function readRecord(node: string, body: Uint8Array): NodeRecord | null {
     // Reports repeat a name for each of the node's writes.
     const shown = name.slice(0, NAME_CHARS_MAX);
     const entry: MemberEntry = { node, name: shown, role, incarnation: incarnation as number, status, addresses };
-    return { entry, runs: [...runs.values()], ...(isSeedList(seeds) && { seeds }) };
+    return {
+      entry,
+      runs: [...runs.values()],
+      ...(isSeedList(seeds) && { seeds }),
+      ...(canRehash === true && { canRehash }),
+    };
   } catch {
     return null;
   }

@@ -7,7 +7,7 @@
  * the dots that hold a value.
  *
  * It scans the whole store, a few milliseconds at a time. Records with a time to live do not count towards the
- * checksums, because replicas remove them at different times.
+ * checksums, because replicas remove them at different times. The checksums have version 1, which every release computes.
  */
 import { hex } from '../protocol/terms.ts';
 import { PATHS_END } from '../../../crdts/engine/engine.ts';
@@ -25,7 +25,7 @@ const SCANNED_MAX = 50_000;
 
 /** Yields regularly so that other work can run. Throws `RecordDamaged`. */
 export function* bucketDigests({ engine, hash }: Subject): Generator<void, BucketDigests> {
-  const sums = Array.from({ length: PATH_BUCKETS }, () => new Fingerprint(hash));
+  const sums = Array.from({ length: PATH_BUCKETS }, () => new Fingerprint(hash, 1));
   const before = clockHash(engine.clock);
   let count = 0;
   // This is not a snapshot, so concurrent writes may or may not be seen. The two clock hashes reveal them.
@@ -52,7 +52,7 @@ export function* recordDigests(
     const isAsked = buckets.has(bucketOf(path, hash));
     const dots = isAsked ? row.entries.filter(({ kind }) => kind === 'live').length : 0;
     if (dots > 0) {
-      const sum = new Fingerprint(hash);
+      const sum = new Fingerprint(hash, 1);
       sum.addRow(path, row);
       items.push({ path: pathToken(path), ...placeOf(path), digest: hex(sum.bytes()), dots });
     }

@@ -35,7 +35,7 @@ import { type Entry, expiryOf, ofKind, type StoredRecord, TOMBSTONE } from '../.
 import { dotOfKey, isWide, keyOfDot } from '../../../crdts/records/records.ts';
 import type { Key, OrderedStore } from '../../../crdts/ordered/store.ts';
 import { endOfKeys } from '../../../crdts/ordered/stored-map.ts';
-import { Fingerprint } from '../repair/fingerprint.ts';
+import { FINGERPRINT_BYTES, Fingerprint, versionOf } from '../repair/fingerprint.ts';
 import { COPY_NAME_KEY, IDENTITY_KEY } from '../cluster/identity.ts';
 import { CHECKSUMMED_KEYS, readChecksummed } from '../sync/checksummed.ts';
 import { KEY_SPACES, SPACES_KINDS } from '../sync/key-spaces.ts';
@@ -165,7 +165,8 @@ function whereIs(path: Path): Partial<VerifyFinding> {
 class Verification {
   readonly #store: Verifiable;
   readonly #engine: Engine;
-  readonly #sum: Fingerprint;
+  /** Gets the version of the stored fingerprint, once that has been read. */
+  #sum: Fingerprint;
   readonly #findings: Finding[] = [];
   readonly #counts: Partial<Record<Wrong, number>> = {};
   #findingCount = 0;
@@ -186,7 +187,7 @@ class Verification {
   constructor(store: Verifiable, engine: Engine, hash: (bytes: Uint8Array) => Uint8Array) {
     this.#store = store;
     this.#engine = engine;
-    this.#sum = new Fingerprint(hash);
+    this.#sum = new Fingerprint(hash, 1);
     this.#causalContext = engine.causalContext;
     this.#causalContext.addAll(engine.clock);
   }
@@ -216,6 +217,8 @@ class Verification {
 
   /** Returns the stored fingerprint. */
   *#readAll(): Generator<VerifyProgress, Uint8Array | null> {
+    const tagged = this.#store.get(kindPrefix('k'));
+    this.#sum = this.#sum.zero(versionOf(tagged));
     yield* this.#readRecords();
     yield* this.#readIndex(
       () => new DotIndex(this.#store).range('', KEYS_END),
@@ -235,7 +238,7 @@ class Verification {
     this.#checkWatermarks();
     yield* this.#checkUnsaved();
     yield* this.#findUnknown();
-    const stored = this.#store.get(kindPrefix('k')) ?? null;
+    const stored = tagged?.subarray(0, FINGERPRINT_BYTES) ?? null;
     if (!this.#sum.equals(stored ?? new Uint8Array(16))) this.#found('fingerprint-differs', null);
     return stored;
   }

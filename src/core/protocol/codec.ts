@@ -229,7 +229,8 @@ function fieldsOf(m: Message): unknown[] {
     case 'postponed':
       return [m.dots, m.members];
     case 'check':
-      return [m.clockHash, m.fingerprint];
+      // A fingerprint with a version is a further item, which 0.6.0 ignores.
+      return m.fingerprint.length > 16 ? [m.clockHash, NO_BYTES, m.fingerprint] : [m.clockHash, m.fingerprint];
     case 'heard':
       return [m.told, m.heard];
     case 'horizon':
@@ -498,8 +499,12 @@ function read(type: Message['type'], items: Items): Message {
       return { type, dots: items.bytes(), isHidden: items.flag(), alsoHeld: items.bytes() };
     case 'postponed':
       return { type, dots: items.bytes(), members: items.ids(LINKED_MAX) };
-    case 'check':
-      return { type, clockHash: items.bytes(8), fingerprint: items.bytesOrEmpty(16) };
+    case 'check': {
+      const [clockHash, plain] = [items.bytes(8), items.bytesOrEmpty(16)];
+      // A later version of the fingerprint cannot be compared.
+      const tagged = items.isOver ? NO_BYTES : items.bytes();
+      return { type, clockHash, fingerprint: tagged.length === 17 && tagged[16] === 2 ? tagged : plain };
+    }
     case 'heard':
       return { type, told: items.bytes(), heard: items.bytes() };
     case 'horizon':

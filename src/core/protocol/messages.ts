@@ -269,7 +269,7 @@ export interface Named {
 
 /**
  * Checks whether the replicas are in sync. `fingerprint` is empty while the sender has a per-record causal context or
- * an open round.
+ * an open round. It is the result of `Fingerprint.tagged`.
  */
 export interface Check {
   readonly type: 'check';

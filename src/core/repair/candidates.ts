@@ -7,7 +7,7 @@ import type { Engine } from '../../../crdts/engine/engine.ts';
 import type { Path } from '../../../crdts/encoding/path.ts';
 import type { Entry, SentRecord } from '../../../crdts/records/record.ts';
 import type { Link } from '../sync/link.ts';
-import { Fingerprint } from './fingerprint.ts';
+import type { Fingerprint } from './fingerprint.ts';
 import type { RecordRepair } from './record-repair.ts';
 
 interface Candidate {
@@ -67,14 +67,15 @@ export class Candidates {
   }
 
   #provenOf(candidates: readonly Candidate[]): readonly Candidate[] {
-    const { isDone, deficit, returned, hash } = this.#repair;
+    const { isDone, deficit, returned } = this.#repair;
     if (isDone) return [];
-    const rest = new Fingerprint(hash, deficit.bytes());
+    const rest = deficit.zero();
+    rest.add(deficit);
     rest.subtract(returned);
     const isProof = (change: Fingerprint): boolean => [deficit, rest].some((sum) => change.equals(sum.bytes()));
     const proven = candidates.find(({ change }) => isProof(change));
     if (proven !== undefined) return [proven];
-    const together = new Fingerprint(hash);
+    const together = deficit.zero();
     for (const { change } of candidates) together.add(change);
     return candidates.length > 1 && isProof(together) ? candidates : [];
   }

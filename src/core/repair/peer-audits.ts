@@ -9,7 +9,7 @@ import type { SentRecord } from '../../../crdts/records/record.ts';
 import type { Core } from '../sync/core.ts';
 import type { Link } from '../sync/link.ts';
 import type { Sender } from '../sync/sender.ts';
-import { bucketOf, FINGERPRINT_BYTES, Fingerprint, PATH_BUCKETS } from './fingerprint.ts';
+import { bucketOf, FINGERPRINT_BYTES, type Fingerprint, PATH_BUCKETS } from './fingerprint.ts';
 import { type Audits, type BucketSums, bytesOf, type Guard, ROWS_A_TICK } from './guard.ts';
 
 /** Bytes of copied records in one message. */
@@ -67,8 +67,8 @@ export class PeerAudits implements Audits {
     this.#guard.beginAudit();
   }
 
-  newSums(): BucketSums {
-    const sums = Array.from({ length: PATH_BUCKETS }, () => new Fingerprint(this.#hash));
+  newSums(like: Fingerprint): BucketSums {
+    const sums = Array.from({ length: PATH_BUCKETS }, () => like.zero());
     return { at: (path) => sums[this.#bucketOf(path)] as Fingerprint, finish: () => this.#compare(sums) };
   }
 

@@ -32,8 +32,7 @@ import { Fingerprint, FINGERPRINT_BYTES } from './fingerprint.ts';
 
 export class RecordRepair {
   readonly #engine: Engine;
-  readonly hash: (bytes: Uint8Array) => Uint8Array;
-  /** The running sum minus the sum over the records. */
+  /** The running sum minus the sum over the records. It keeps its version if the running sum gets another. */
   readonly deficit: Fingerprint;
   /** The sum of the events in `known` that were not held and have since been resent. */
   readonly returned: Fingerprint;
@@ -42,15 +41,8 @@ export class RecordRepair {
   #isReplacing = false;
 
   /** `deficit` must not be zero. Takes ownership of `deficit`, `known` and `returned`. */
-  constructor(
-    engine: Engine,
-    hash: (bytes: Uint8Array) => Uint8Array,
-    deficit: Fingerprint,
-    known: Clock,
-    returned = new Fingerprint(hash),
-  ) {
+  constructor(engine: Engine, deficit: Fingerprint, known: Clock, returned = deficit.zero()) {
     this.#engine = engine;
-    this.hash = hash;
     this.deficit = deficit;
     this.returned = returned;
     this.known = known;
@@ -62,7 +54,13 @@ export class RecordRepair {
       const reader = new Reader(stored);
       const [deficit, returned] = [reader.bytes(FINGERPRINT_BYTES), reader.bytes(FINGERPRINT_BYTES)];
       const known = Clock.read(reader);
-      return new RecordRepair(engine, hash, new Fingerprint(hash, deficit), known, new Fingerprint(hash, returned));
+      const version = reader.done ? 1 : 2;
+      return new RecordRepair(
+        engine,
+        new Fingerprint(hash, version, deficit),
+        known,
+        new Fingerprint(hash, version, returned),
+      );
     } catch {
       return null;
     }
@@ -73,6 +71,7 @@ export class RecordRepair {
     writer.bytes(this.deficit.bytes());
     writer.bytes(this.returned.bytes());
     this.known.write(writer);
+    if (this.deficit.version > 1) writer.varint(this.deficit.version);
     return writer.finish();
   }
 
@@ -99,7 +98,7 @@ export class RecordRepair {
 
   /** Returns how the sum changes if `after` replaces `before`. */
   changeOf(path: Path, before: readonly Entry[], after: readonly Entry[]): Fingerprint {
-    const change = new Fingerprint(this.hash);
+    const change = this.deficit.zero();
     change.change(path, { entries: before, causalContext: null }, { entries: after, causalContext: null });
     return change;
   }

@@ -74,10 +74,12 @@ export type IsUnread = (replica: Pick<Core, 'engine' | 'bases'>, tombstone: Dot,
 export interface ReplicaOptions extends IdentityOptions {
   readonly store: OrderedStore & DataFile;
   /**
-   * A collision-resistant hash of at least 16 bytes for the fingerprint, such as the first half of SHA-256. Each result
+   * A collision-resistant hash of at least 16 bytes, such as the first half of SHA-256. Each result
    * is read before the next call, so its buffer may be reused.
    */
   readonly hash: (bytes: Uint8Array) => Uint8Array;
+  /** Leaves only. True if release 0.6.0 may read the store, so that its fingerprint must not get version 2. */
+  readonly keepsOldFingerprint?: boolean | undefined;
   /** Creates the code for `role`: `roleInNode` (roles.ts), or `roleInPage` (leaf-role.ts) for a leaf. */
   readonly makeRole: RoleMaker;
   /** Randomness for jitter: 0 <= x < 1. */
@@ -139,9 +141,11 @@ export interface ReplicaStatus {
   readonly actor: string | null;
   /**
    * 32 hexadecimal digits: the sum over all live dots. Replicas with equal clocks and no per-record causal context must
-   * have equal fingerprints.
+   * have equal fingerprints, if those have the same version.
    */
   readonly fingerprint: string;
+  /** 2, or 1 until an upgrade from 0.6.0 has ended. A node of 0.6.0 omits it. */
+  readonly fingerprintVersion?: number;
   /** 16 hexadecimal digits: a hash of the clock. */
   readonly clock: string;
   readonly actors: number;

@@ -34,6 +34,8 @@ export interface SpaceHost {
   cluster(): string | null;
   memberOf(node: string): MemberEntry | undefined;
   isRevoked(grant: Grant): boolean;
+  /** See `Identity.sharedFingerprintVersion`. Absent on a leaf. */
+  sharedFingerprintVersion?(): 1 | 2;
   /** Absent on a leaf. */
   deviceNameOf?(token: string): string | undefined;
   /** Absent on a leaf. */

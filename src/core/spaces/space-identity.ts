@@ -65,6 +65,10 @@ export class CopyIdentity extends Identity {
     return { ...super.self, status: 'up' };
   }
 
+  override get sharedFingerprintVersion(): 1 | 2 {
+    return this.#host.sharedFingerprintVersion?.() ?? 2;
+  }
+
   override get isRemoved(): boolean {
     return false;
   }

@@ -51,7 +51,11 @@ export class SpaceReplica {
   /** Call right after `closeBatch`. Causal context is left out of the state, because it differs between equal copies. */
   summary(): CopySummary {
     const { engine } = this.#parts.core;
-    return { state: stateOf(engine, this.#parts.contents.fingerprint), actor: engine.actor, dueMs: this.#upkeep.dueMs };
+    return {
+      state: stateOf(engine, this.#parts.contents.fingerprint.bytes()),
+      actor: engine.actor,
+      dueMs: this.#upkeep.dueMs,
+    };
   }
 
   /** Members only. */
@@ -108,7 +112,7 @@ export class SpaceReplica {
     return this.#parts.tombstones.clockOf(node)?.behind.isEmpty === true;
   }
 
-  /** Whether a request, a peer's read or a removal is unfinished. */
+  /** Whether a request, a peer's read, a removal or a rehash is unfinished. */
   get isWaiting(): boolean {
     return this.#upkeep.isWaiting;
   }

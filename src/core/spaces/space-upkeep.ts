@@ -76,8 +76,9 @@ export class SpaceUpkeep implements SpaceHooks {
   }
 
   get isWaiting(): boolean {
-    const { duplicates, removals, requests, stocks } = this.parts;
-    if (duplicates?.isWaiting === true) return true;
+    const { contents, duplicates, removals, requests, stocks } = this.parts;
+    // A rehash changes the copy's digest. Waiting loads the other holders' copies, so that theirs change too.
+    if (duplicates?.isWaiting === true || contents.guard.isRehashDue) return true;
     return requests.size > 0 || !removals.isIdle || this.#isAsked || stocks.isWaiting;
   }
 

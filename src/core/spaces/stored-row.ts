@@ -15,7 +15,10 @@ export const stateOf = ({ clock, watermarks }: Engine, fingerprint: Uint8Array):
   clock.isEmpty ? null : Uint8Array.of(...hashBytes(clock), ...hashBytes(watermarks), ...fingerprint);
 
 export function rowOfStored(name: string, copy: number, engine: Engine, hash: Hash): Row {
-  const state = stateOf(engine, engine.store.get(FINGERPRINT_KEY) ?? new Uint8Array(FINGERPRINT_BYTES));
+  const state = stateOf(
+    engine,
+    engine.store.get(FINGERPRINT_KEY)?.subarray(0, FINGERPRINT_BYTES) ?? new Uint8Array(FINGERPRINT_BYTES),
+  );
   const hasFiles = storedFileDueMs(engine.store) !== undefined;
   const hasWorkNow = hasFiles || engine.tombstones(1).length > 0 || new PendingRemovals(engine).size > 0;
   const workMs = hasWorkNow ? 0 : (engine.expiring(0, Number.MAX_SAFE_INTEGER - 1, 1)[0]?.expires ?? null);

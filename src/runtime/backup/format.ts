@@ -2,14 +2,14 @@
  * The backup file format. A backup holds the state of a store at one instant, in *pieces* that can be streamed.
  * docs/reference/FORMATS.md describes it for users. A file has four types of piece between two fixed lines:
  *
- *     "hearsay backup 1\n"
+ *     "hearsay backup 3\n"
  *     header   { id, cluster, node, name, role, interests, createdMs, clock, floors, since, removals? }
  *     records  records with their causal context                         (repeated)
  *     alive    the dots in a range that the store still holds            (incremental backups only)
  *     end      { records, dots, fingerprint }
  *     "end\n"
  *
- * A backup with spaces has version 2. More pieces follow the first `end`:
+ * In a backup with spaces, more pieces follow the first `end`:
  *
  *     space    { name, clock, floors }, then its records and its end; or { name } if it is deleted    (repeated)
  *     last
@@ -17,6 +17,8 @@
  * Each piece is `type, length, payload, checksum`. The checksum covers the piece *and the previous checksum*, so the
  * reader detects a piece that is changed, missing, duplicated or from another backup, at the place where it occurs. A
  * truncated file is detected by its missing end.
+ *
+ * Versions 1, without spaces, and 2 differ only in that all their fingerprints have version 1.
  *
  * The checksums detect accidents, not tampering. An attacker who can change the file can recompute them.
  */
@@ -32,7 +34,7 @@ import { SLOTS } from '../../core/protocol/spaces.ts';
 import { isSpaceName } from '../../core/cluster/space-name.ts';
 import { EARLIER_CLOCKS_KEY } from '../../../crdts/engine/key-layout.ts';
 
-const BACKUP_VERSION = 2;
+const BACKUP_VERSION = 3;
 const MAGIC = 'hearsay backup ';
 const END_MARK = 'end\n';
 
@@ -47,6 +49,8 @@ export const SCHEDULED_NAME =
 export interface BackupClocks {
   readonly clock: Clock;
   readonly floors: Clock;
+  /** That of `BackupEnd.fingerprint`. Absent means 1. */
+  readonly fingerprintVersion?: 1 | 2 | undefined;
   /** The latest bases of the clock (src/core/sync/clocks/clock-bases.ts), in base64url. Absent if there are none. */
   readonly bases?: string | undefined;
   /** The stored pending removals, in base64url, oldest first. Absent if there are none. */
@@ -137,7 +141,6 @@ export type BackupPiece =
 /** A piece's type byte is its index here, so new types go at the end. */
 const TYPES = ['header', 'records', 'alive', 'end', 'space', 'last'] as const;
 
-const versionOf = ({ spaces }: BackupHeader): number => (spaces === undefined ? 1 : 2);
 const lastTypeOf = ({ spaces }: BackupHeader): BackupPiece['type'] => (spaces === undefined ? 'end' : 'last');
 
 /** Type and length. */
@@ -164,7 +167,7 @@ export class BackupWriter {
     head.writeUInt8(TYPES.indexOf(piece.type), 0);
     head.writeUInt32BE(payload.length, 1);
     this.#check = checkOf(this.#check, head, payload);
-    const before = piece.type === 'header' ? `${MAGIC}${versionOf(piece.header)}\n` : '';
+    const before = piece.type === 'header' ? `${MAGIC}${BACKUP_VERSION}\n` : '';
     if (piece.type === 'header') this.#lastType = lastTypeOf(piece.header);
     return Buffer.concat([
       Buffer.from(before),
@@ -344,8 +347,10 @@ const isHeader = ({
 const isUnheard = (each: UnheardMember | null): boolean =>
   typeof each?.name === 'string' && isId(each.node) && (each.heardMs === null || Number.isFinite(each.heardMs));
 
-const isClocks = ({ bases, removals }: BackupClocks): boolean =>
-  (bases === undefined || typeof bases === 'string') && (removals === undefined || isTexts(removals));
+const isClocks = ({ bases, removals, fingerprintVersion = 1 }: BackupClocks): boolean =>
+  [1, 2].includes(fingerprintVersion) &&
+  (bases === undefined || typeof bases === 'string') &&
+  (removals === undefined || isTexts(removals));
 
 const isSpaces = ({ scope, name, slots, missingSlots, sums }: HeaderSpaces): boolean =>
   (scope === 'space' ? isSpaceName(name) : scope === 'node' || scope === 'cluster') &&

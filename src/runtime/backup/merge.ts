@@ -59,6 +59,7 @@ function* mergeRecords(refill: Refill, other: Engine): Generator<void> {
   refill.keepSum();
   refill.finish({
     ...clocks,
+    fingerprintVersion: own.fingerprintVersion,
     bases: own.bases === undefined ? bases : undefined,
     removals: removals.filter((removal) => own.removals?.includes(removal) !== true),
   });

@@ -33,7 +33,7 @@ import {
   isSameScope,
 } from './format.ts';
 import type { OrderedStore } from '../../../crdts/ordered/store.ts';
-import { Fingerprint } from '../../core/repair/fingerprint.ts';
+import { Fingerprint, versionOf } from '../../core/repair/fingerprint.ts';
 import { savedIdentity } from '../../core/cluster/identity.ts';
 import { pathOfNode, readRecord } from '../../core/cluster/node-record.ts';
 import { encodeRemoval, PendingRemovals } from '../../core/replica/data/pending-removals.ts';
@@ -68,7 +68,9 @@ export function* contentsOf(
   hash: (bytes: Uint8Array) => Uint8Array,
 ): Generator<BackupPiece | null> {
   const { store } = engine;
-  const tally = { records: 0, dots: 0, sum: new Fingerprint(hash) };
+  // Use the running fingerprint. An incremental backup does not read enough to recompute it.
+  const running = Fingerprint.from(hash, store.get(FINGERPRINT_KEY));
+  const tally = { records: 0, dots: 0, sum: running.zero() };
   if (since === null) {
     yield* allRecords(engine, tally);
   } else {
@@ -77,8 +79,7 @@ export function* contentsOf(
     yield* alive(engine, since.clock, tally);
   }
   const { records, dots, sum } = tally;
-  // Use the running fingerprint. An incremental backup does not read enough to recompute it.
-  const kept = store.get(FINGERPRINT_KEY) ?? new Uint8Array(16);
+  const kept = running.bytes();
   if (store.get(DEFICIT_KEY) !== undefined || (since === null && !sum.equals(kept))) throw changedUnseen();
   yield { type: 'end', end: { records, dots, fingerprint: hex(kept) } };
 }
@@ -113,7 +114,7 @@ function headerOf(store: OrderedStore, engine: Engine, since: BackupSince | null
     throw new HearsayError('BackupAhead', text, { node: saved.node, backup: since.node });
   }
   const [entry] = engine.read(pathOfNode(saved.node)).entries;
-  const { clock, floors, bases, removals } = clocksOf(engine);
+  const { clock, floors, fingerprintVersion, bases, removals } = clocksOf(engine);
   const agreement = packView(store);
   const spacesLeftOut = saved.role === 'leaf' ? [...listedIn(store)].length : 0;
   return {
@@ -125,6 +126,7 @@ function headerOf(store: OrderedStore, engine: Engine, since: BackupSince | null
       createdMs: Date.now(),
       clock,
       floors,
+      fingerprintVersion,
       since: since?.id ?? null,
       ...(bases !== undefined && { bases }),
       ...(hasMoved && { holding }),
@@ -144,6 +146,7 @@ export function clocksOf(engine: Engine): BackupClocks {
   return {
     clock: engine.clock,
     floors: engine.watermarks,
+    fingerprintVersion: versionOf(engine.store.get(FINGERPRINT_KEY)),
     ...(bases && { bases: Buffer.from(bases).toString('base64url') }),
     ...(removals.length > 0 && { removals }),
   };

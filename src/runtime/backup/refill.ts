@@ -11,7 +11,7 @@ import type { Path } from '../../../crdts/encoding/path.ts';
 import type { StoredRecord, SentRecord } from '../../../crdts/records/record.ts';
 import type { OrderedStore } from '../../../crdts/ordered/store.ts';
 import { hex, unhex } from '../../core/protocol/terms.ts';
-import { Fingerprint } from '../../core/repair/fingerprint.ts';
+import { Fingerprint, withVersion } from '../../core/repair/fingerprint.ts';
 import { decodeRemoval, PendingRemovals } from '../../core/replica/data/pending-removals.ts';
 import { ClockBases } from '../../core/sync/clocks/clock-bases.ts';
 import { scopeOf } from './pieces.ts';
@@ -26,13 +26,19 @@ export class Refill {
   /** The fingerprint of the original, according to the last file read. */
   fingerprint = '';
   readonly engine: Engine;
-  readonly #sum: Fingerprint;
+  #sum: Fingerprint;
   #stocks: StockIndex | undefined;
 
   /** `store` is empty, except in a merge. */
   constructor(store: OrderedStore, hash: (bytes: Uint8Array) => Uint8Array) {
     this.engine = new Engine(store);
-    this.#sum = new Fingerprint(hash, store.get(FINGERPRINT_KEY));
+    this.#sum = Fingerprint.from(hash, store.get(FINGERPRINT_KEY));
+  }
+
+  /** Call before the records of a full backup, so that `check` can compare their sum. */
+  begin({ fingerprintVersion = 1 }: BackupClocks): this {
+    this.#sum = this.#sum.zero(fingerprintVersion);
+    return this;
   }
 
   add(records: readonly SentRecord[]): void {
@@ -79,7 +85,7 @@ export class Refill {
   }
 
   /** Writes the clocks and the fingerprint. */
-  finish({ clock, floors, bases = '', removals = [] }: BackupClocks): void {
+  finish({ clock, floors, fingerprintVersion = 1, bases = '', removals = [] }: BackupClocks): void {
     const { engine } = this;
     engine.complete(clock);
     engine.raiseWatermarks(floors);
@@ -91,6 +97,6 @@ export class Refill {
     for (const removal of removals) pending.add(decodeRemoval(Buffer.from(removal, 'base64url')));
     // ⚑ backup-true: store the original fingerprint, not one computed from these records. If an incremental backup
     // holds a corrupt value, verify and the consistency guard then detect it in the restored store too.
-    engine.store.put(FINGERPRINT_KEY, unhex(this.fingerprint));
+    engine.store.put(FINGERPRINT_KEY, withVersion(unhex(this.fingerprint), fingerprintVersion));
   }
 }

@@ -302,6 +302,7 @@ export class Building {
         refuseOther(file, piece.header, this.#header);
         this.#before = this.#header;
         this.#header = piece.header;
+        if (this.#before === null) this.#refill.begin(piece.header);
         return;
       case 'records':
         this.#refill.add(piece.records);

@@ -56,7 +56,7 @@ const isLost = (path: Path, row: StoredRecord | null): boolean => row === null |
 export function settle(store: OrderedStore, gaps: readonly Gap[]): Lost {
   const engine = new Engine(store);
   const lost = lostIn(engine);
-  const sum = new Fingerprint(sha256);
+  const sum = Fingerprint.from(sha256, store.get(FINGERPRINT_KEY)).zero();
   const isLostOf = (...letters: string[]): boolean => gaps.some(({ start, end }) => isAnyOf(letters, start, end));
   const isAtLeast = isLostOf('d', 'i') && isLostOf('r');
   engine.repairs.shrinkToHeld(
@@ -69,7 +69,7 @@ export function settle(store: OrderedStore, gaps: readonly Gap[]): Lost {
   store.delete(STAMP_KEY);
   // If no record is lost but the sum differs, a value has changed. Keep the stored fingerprint, which reveals that.
   if (lost.size > 0 || store.get(FINGERPRINT_KEY) === undefined) {
-    store.put(FINGERPRINT_KEY, sum.bytes());
+    store.put(FINGERPRINT_KEY, sum.tagged());
     store.delete(DEFICIT_KEY);
   }
   return {

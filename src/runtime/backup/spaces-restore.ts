@@ -89,7 +89,7 @@ export class SpacesBuilding {
       this.deleted++;
     } else if (this.#spaces.slotOf(name) % n === i - 1) {
       const copy = this.#directory.newCopy(name);
-      this.#open = { name, copy, clocks, refill: new Refill(this.#spaces.copy(copy), this.#spaces.hash) };
+      this.#open = { name, copy, clocks, refill: new Refill(this.#spaces.copy(copy), this.#spaces.hash).begin(clocks) };
     }
   }
 }

@@ -43,9 +43,9 @@ export function corruptRecord(disk: SimulatedDisk, index: number, kind: Corrupti
   }
   dotIndex.save();
   if (kind === 'whole') {
-    const sum = new Fingerprint(cheapHash, disk.get(FINGERPRINT));
+    const sum = Fingerprint.from(cheapHash, disk.get(FINGERPRINT));
     sum.change(path, rowOf(bytes), EMPTY_RECORD);
-    disk.put(FINGERPRINT, sum.bytes());
+    disk.put(FINGERPRINT, sum.tagged());
   }
   disk.commit();
   disk.sync();

@@ -139,6 +139,7 @@ const STATUS: Schema = object(
     'release?': TEXT,
     actor: orNull(TEXT),
     fingerprint: TEXT,
+    'fingerprintVersion?': COUNT,
     clock: { ...TEXT, description: 'A hash of the clock. Equal hashes mean equal clocks.' },
     actors: COUNT,
     hasResidue: BOOLEAN,

@@ -134,6 +134,7 @@ export function memberSpaces(space: LocalSpace, parts: SpacesParts): MemberSpace
       cluster: () => node.cluster,
       memberOf: (id) => (id === node.id ? identity.self : identity.nodes().get(id)?.entry),
       isRevoked: (grant) => isRevoked(engine, grant),
+      sharedFingerprintVersion: () => identity.sharedFingerprintVersion,
       deviceNameOf: (token) => deviceNameOfToken(engine, token),
       recoveryWindow: () => windowIn(engine),
       deviceReturned: (window, device) => queueMicrotask(() => noteSpaceReturn(space, window, device)),

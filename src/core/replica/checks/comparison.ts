@@ -4,11 +4,11 @@
  *
  * Equal clocks imply equal contents only under three conditions, so fingerprints are compared only when all three hold.
  * Both nodes are members. No anti-entropy round is running. And this node is not waiting for events that it knows of only
- * from the causal context of a record.
+ * from the causal context of a record. The two fingerprints must also have the same version.
  */
-import { toByteString } from '../../../../crdts/encoding/bytes.ts';
 import type { SentRecord } from '../../../../crdts/records/record.ts';
 import { Candidates } from '../../repair/candidates.ts';
+import { versionOf } from '../../repair/fingerprint.ts';
 import { PeerAudits } from '../../repair/peer-audits.ts';
 import type { RecordRepair } from '../../repair/record-repair.ts';
 import type { Link } from '../../sync/link.ts';
@@ -37,7 +37,8 @@ export class Comparison implements FingerprintComparison {
   checked({ link, sender, receiver }: Peer, fingerprint: Uint8Array): void {
     if (fingerprint.length === 0 || isLeaf(link) || sender.hasRound || receiver.hasRound || !this.#isComparable) return;
     const { contents } = this.#parts;
-    if (toByteString(contents.fingerprint) !== toByteString(fingerprint)) this.audits.alarm(link);
+    if (versionOf(fingerprint) !== contents.fingerprint.version) return;
+    if (!contents.fingerprint.equals(fingerprint)) this.audits.alarm(link);
     // The contents match a healthy peer's, so the old sum was wrong and no value needs repair.
     else contents.endRecordRepair();
   }

@@ -23,6 +23,8 @@
 import { copyOf, Reader, refuseUnless, Writer } from '../../../../crdts/encoding/bytes.ts';
 import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { KEY_BYTES_MAX, type Key, type OrderedStore } from '../../../../crdts/ordered/store.ts';
+import { FINGERPRINT_KEY } from '../../../../crdts/engine/key-layout.ts';
+import { versionOf } from '../../../core/repair/fingerprint.ts';
 import type { LoadedStore } from './loaded-store.ts';
 
 export interface Frame {
@@ -36,6 +38,8 @@ export interface Frame {
 const VERSION = 2;
 /** The version of frames once the store may have blocks. */
 const BLOCKS_VERSION = 3;
+/** Added to either once the fingerprint has version 2, which 0.6.0 would take for corruption. The bytes are the same. */
+const REHASHED = 2;
 
 /** Smaller logs are not compacted, because they load quickly anyway. */
 const LOG_BYTES_MIN = 256 * 1024;
@@ -153,7 +157,8 @@ export class RollingLog {
       this.#pass = { since: number, next: '' };
     if (this.#pass !== null) this.#goOn(this.#pass, entries, store);
     const head = new Writer();
-    head.varint(this.#usesBlocks ? BLOCKS_VERSION : VERSION);
+    const isRehashed = versionOf(store.get(FINGERPRINT_KEY)) > 1;
+    head.varint((this.#usesBlocks ? BLOCKS_VERSION : VERSION) + (isRehashed ? REHASHED : 0));
     head.varint(this.#from);
     head.varint(this.#pass?.since ?? 0);
     head.byteStringBlob(this.#pass?.next ?? (this.#needsBlocks ? NEEDS_BLOCKS : ''));
@@ -221,10 +226,10 @@ export class RollingLog {
     refuseUnless(number === this.next, `frame ${this.next} of the log is missing`);
     const reader = new Reader(bytes);
     const version = reader.varint();
-    if (version > BLOCKS_VERSION)
+    if (version > BLOCKS_VERSION + REHASHED)
       throw new HearsayError('FormatTooNew', 'A newer version of this app has written the store. Reload the page.');
     refuseUnless(version > 0, 'the version of the log');
-    this.#usesBlocks = version === BLOCKS_VERSION;
+    this.#usesBlocks = version === BLOCKS_VERSION || version === BLOCKS_VERSION + REHASHED;
     this.#needed = reader.varint();
     const [since, next] = [reader.varint(), reader.byteStringBlob()];
     this.#pass = since === 0 ? null : { since, next };

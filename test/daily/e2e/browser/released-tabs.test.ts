@@ -126,15 +126,29 @@ describe.skipIf(command === undefined || !hasRelease(PREVIOUS))(`beside ${PREVIO
   let script: string;
   beforeAll(async () => void (script = await scriptWith(PREVIOUS)), 180_000);
 
-  test.each<[Age, Age]>([
-    ['older', 'current'],
-    ['current', 'older'],
-  ])('each tab outlasts the other, if the %s one has opened the store', async (first, second) => {
+  test('the fingerprint gets version 2 once no older tab is open, and such a tab then refuses the store', async () => {
     const tabs = await startTabs(script);
-    const [a, b] = [await tabs.visit(first), await tabs.visit(second)];
+    const versionIn = (tab: RawTab): Promise<unknown> => tab.evaluate(() => store.status().fingerprintVersion);
+    const old = await tabs.visit('older');
+    await incrementIn(old);
+    const beside = await tabs.visit('current');
+    await incrementIn(beside);
+    await eventually(async () => expect(await versionIn(beside)).toBe(1));
+    for (const tab of [old, beside]) await tab.evaluate(() => store.close());
+    const alone = await tabs.visit('current');
+    await eventually(async () => expect(await versionIn(alone)).toBe(2));
+    await incrementIn(alone);
+    await alone.evaluate(() => store.close());
+    await expect(tabs.visit('older')).rejects.toThrow('A newer version of this app has written the store');
+    await expectCount(3, await tabs.visit('current'));
+  });
+
+  test.each<Age>(['older', 'current'])('each tab outlasts the other, if the %s one closes first', async (first) => {
+    const tabs = await startTabs(script);
+    const [old, current] = [await tabs.visit('older'), await tabs.visit('current')];
+    const [a, b] = first === 'older' ? [old, current] : [current, old];
     for (const tab of [a, b]) await incrementIn(tab);
     await expectCount(2, a, b);
-    const [old, current] = first === 'older' ? [a, b] : [b, a];
     expect([await updateIn(old), await updateIn(current)]).toEqual([RELOAD, null]);
     await a.evaluate(() => store.close());
     await incrementIn(b);
@@ -193,7 +207,8 @@ describe.skipIf(command === undefined || !hasRelease(PREVIOUS))(`beside ${PREVIO
 
   test('a write that an older tab leaves while the leader hangs counts once', async () => {
     const tabs = await startTabs(script);
-    const [current, old] = [await tabs.visit('current'), await tabs.visit('older')];
+    const [old, current] = [await tabs.visit('older'), await tabs.visit('current')];
+    await eventually(async () => expect(await updateIn(old)).toEqual(RELOAD));
     await incrementIn(old);
     // A tab that hangs inside a transaction blocks all others.
     await hasBlocks(current);

@@ -199,7 +199,7 @@ describe.skipIf(!hasNginx)('a stream that is cut short behind nginx', () => {
     const client = new Client(await behindNginx((await filled()).port));
     const download = Buffer.from(await (await fetch(await client.backupUrl())).arrayBuffer());
     for (const bytes of [await buffer(await client.backup()), download])
-      expect(bytes.toString('latin1')).toMatch(/^hearsay backup 1\n.*end\n$/s);
+      expect(bytes.toString('latin1')).toMatch(/^hearsay backup 3\n.*end\n$/s);
     expect(String(await buffer(await client.export()))).toMatch(/"end":30\}\n$/);
   });
 

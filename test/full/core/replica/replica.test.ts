@@ -84,7 +84,7 @@ describe('two replicas', () => {
     expect(b.data.register('x').get()).toBe(1);
   });
 
-  it('[AE6] an idle pair exchanges at most 64 bytes per check, and at most 300 to reconnect in sync, plus 160 for horizons', () => {
+  it('[AE6] an idle pair exchanges at most 70 bytes per check, and at most 300 to reconnect in sync, plus 160 for horizons', () => {
     const world = new World();
     const [a, b] = [world.node('anna'), world.node('berta')];
     a.data.register('x').set(1);
@@ -92,7 +92,7 @@ describe('two replicas', () => {
     world.run(10_000);
     const checks = world.sent.filter(({ message }) => message?.type === 'check');
     expect(checks.length).toBeGreaterThan(1);
-    expect(Math.max(...checks.map(({ bytes }) => bytes.length))).toBeLessThanOrEqual(32);
+    expect(Math.max(...checks.map(({ bytes }) => bytes.length))).toBeLessThanOrEqual(35);
     world.cut(link);
     const [before, horizonsBefore] = [syncBytes(world), horizonBytes(world)];
     world.connect(a, b);

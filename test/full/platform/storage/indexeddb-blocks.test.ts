@@ -238,7 +238,7 @@ test('a frame of a later version is reported as too new, not as corrupt', async 
   const name = newName();
   const mirror = new Mirror({ name }, () => {});
   await mirror.catchUp();
-  const bytes = Uint8Array.of(4);
+  const bytes = Uint8Array.of(6);
   await inTable(name, 'frames', (store) => answered(store.put(bytes.buffer, 1)));
   expect(mirror.take([{ number: 1, bytes }])).toBe(false);
   await expect(mirror.catchUp()).rejects.toMatchObject({ code: 'FormatTooNew' });

@@ -53,11 +53,11 @@ async function olderRows(dir: string, rowCount: number, fieldCount: number, valu
 }
 
 test.each([
-  ['v0.1.0/store', 1, 7],
-  [KILLED, 3, 7],
-  ['40cd10a/format-4', 4, 7],
-  ['40cd10a/format-5', 5, 8],
-  [KILLED_WITH_SPACES, 6, 8],
+  ['v0.1.0/store', 1, 9],
+  [KILLED, 3, 9],
+  ['40cd10a/format-4', 4, 9],
+  ['40cd10a/format-5', 5, 10],
+  [KILLED_WITH_SPACES, 6, 10],
 ])('[old-builds] %s has format %i while it is read, and %i once it is opened', async (folder, older, current) => {
   const dir = copyFixture(folder);
   const [files, contents] = [filesOf(dir), await contentsOf(dir)];

@@ -353,7 +353,7 @@ describe('[BACKUP] files', () => {
     }
     await attempt(Buffer.concat([bytes, Buffer.from('x')]));
     expect(codes).toEqual(new Set(['BackupBroken', 'BackupForeign']));
-    writeFileSync(file, 'hearsay backup 3\n');
+    writeFileSync(file, 'hearsay backup 4\n');
     expect(await codeRejected(restore({ dir: to, files: [file] }))).toBe('FormatTooNew');
     expect(await codeRejected(restore({ dir: to, files: [join(dir, 'none')] }))).toBe('FileUnreadable');
     expect(await codeRejected(backupSince(join(dir, 'none')))).toBe('FileUnreadable');

@@ -68,7 +68,7 @@ describe('[BACKUP] of one member', () => {
     const store = await openMember({ dir: temporaryDir() });
     await store.register('default').set(1);
     const before = await saved(store.backup());
-    expect(readFileSync(before, 'latin1')).toMatch(/^hearsay backup 1\n/);
+    expect(readFileSync(before, 'latin1')).toMatch(/^hearsay backup 3\n/);
     await store.spaces.enable({ copies: 1 });
     for (const name of ['same', 'changed', 'deleted']) await write(store, name, 'k', `value of ${name}`);
     const first = await saved(store.backup({ since: await backupSince(before) }));
@@ -76,7 +76,7 @@ describe('[BACKUP] of one member', () => {
     await write(store, 'changed', 'other', 'x');
     await store.spaces.delete('deleted');
     const second = await saved(store.backup({ since: await backupSince(first) }));
-    expect(readFileSync(second, 'latin1')).toMatch(/^hearsay backup 2\n/);
+    expect(readFileSync(second, 'latin1')).toMatch(/^hearsay backup 3\n/);
     expect(readFileSync(second, 'latin1')).not.toContain('value of same');
     expect((await backupInfo(second)).spaces).toEqual({ scope: 'node', copies: 1, slots: 32, missingSlots: [] });
 
@@ -128,7 +128,7 @@ test('[BACKUP] a leaf of a space is restored as a leaf of that space', async () 
   const full = await saved(leaf.backup());
   await leaf.register('later').set(1);
   const files = [full, await saved(leaf.backup({ since: await backupSince(full) }))];
-  expect(readFileSync(full, 'latin1')).toMatch(/^hearsay backup 2\n/);
+  expect(readFileSync(full, 'latin1')).toMatch(/^hearsay backup 3\n/);
   const dir = temporaryDir();
   expect(await restore({ dir, files })).toMatchObject({ role: 'leaf', space: 'b' });
   await expect(openStore({ role: 'leaf', dir })).rejects.toMatchObject({ code: 'SpaceMismatch' });

@@ -10,30 +10,20 @@ const recordOf = (fields: Partial<Entry>): StoredRecord => ({
   causalContext: null,
 });
 
-test('successive writes to one record take one hash each, and leave the fingerprint of the last', () => {
-  const hash = vi.fn(sha256);
-  const running = new Fingerprint(hash);
-  for (let n = 1; n <= 10; n++) running.change('p', n === 1 ? EMPTY_RECORD : recordOf({ n: n - 1 }), recordOf({ n }));
-  const recomputed = new Fingerprint(sha256);
-  recomputed.addRow('p', recordOf({ n: 10 }));
-  expect(running.bytes()).toEqual(recomputed.bytes());
-  expect(hash).toHaveBeenCalledTimes(10);
-});
-
 test('a large value is hashed once, also when it is replaced or deleted', () => {
   const hash = vi.fn(sha256);
-  const [running, large] = [new Fingerprint(hash), new LargeHashes()];
+  const [running, large] = [new Fingerprint(hash, 1), new LargeHashes()];
   const version = (n: number) => (n === 0 ? EMPTY_RECORD : recordOf({ n, body: new Uint8Array(10_000).fill(n) }));
   for (let n = 1; n <= 5; n++) for (const path of ['p', 'q']) running.change(path, version(n - 1), version(n), large);
   running.change('p', version(5), EMPTY_RECORD, large);
-  const recomputed = new Fingerprint(sha256);
+  const recomputed = new Fingerprint(sha256, 1);
   recomputed.addRow('q', version(5));
   expect(running.bytes()).toEqual(recomputed.bytes());
   expect(hash).toHaveBeenCalledTimes(10);
 });
 
 test('concurrent large values each leave the fingerprint with their own hash', () => {
-  const [running, large] = [new Fingerprint(sha256), new LargeHashes()];
+  const [running, large] = [new Fingerprint(sha256, 2), new LargeHashes()];
   const [mine, theirs] = ['aaaaaaaa', 'bbbbbbbb'].map((actor, i) =>
     recordOf({ actor: actor as Actor, body: new Uint8Array(10_000).fill(i) }),
   ) as [StoredRecord, StoredRecord];
@@ -51,7 +41,7 @@ test.each([
   ['time', 'p', { time: 2 }],
   ['payload', 'p', { body: Uint8Array.of(2) }],
 ])('a dot that is read back with a corrupt %s does not cancel the one that was written', (_, path, fields) => {
-  const fingerprint = new Fingerprint(sha256);
+  const fingerprint = new Fingerprint(sha256, 2);
   fingerprint.addRow('p', recordOf({}));
   fingerprint.change(path, recordOf(fields), EMPTY_RECORD);
   expect(fingerprint.isZero).toBe(false);

@@ -4,6 +4,7 @@ import type { Actor } from '../../../../crdts/causality/dot.ts';
 import { Engine } from '../../../../crdts/engine/engine.ts';
 import { MemoryStore } from '../../../../crdts/ordered/memory.ts';
 import { keyPrefix, typed } from '../../../../crdts/encoding/path.ts';
+import { EMPTY_RECORD } from '../../../../crdts/records/record.ts';
 import { setRegister } from '../../../../crdts/types/register.ts';
 import { Fingerprint } from '../../../../src/core/repair/fingerprint.ts';
 import { Guard } from '../../../../src/core/repair/guard.ts';
@@ -27,10 +28,17 @@ function stepsWith(changesPerSecond: number): number[] {
     steps.push(hashCount);
   };
   const core = { engine, pace: { scrubMs: 1_000 } } as Core;
-  const nothing = new Fingerprint(hash);
-  const guard = new Guard(core, hash, () => nothing, expect.fail.bind(null, 'no event is lost'), { withPageChecks }, 0);
+  const nothing = new Fingerprint(hash, 1);
+  const fail = (): never => expect.fail('the sum stays');
+  const guard = new Guard(
+    core,
+    { fingerprint: nothing, wantedVersion: 1, rehashed: fail, lost: fail },
+    { withPageChecks },
+    0,
+  );
   for (let monoMs = 0, changeCount = 0; monoMs < 3_000; monoMs++) {
-    for (; changeCount < (changesPerSecond * (monoMs + 1)) / 1_000; changeCount++) guard.changed('', nothing);
+    for (; changeCount < (changesPerSecond * (monoMs + 1)) / 1_000; changeCount++)
+      guard.changed('', nothing, EMPTY_RECORD, EMPTY_RECORD);
     guard.tick({ monoMs, wallMs: monoMs });
   }
   return steps;
