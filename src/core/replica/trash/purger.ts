@@ -197,8 +197,12 @@ export class Purger {
   }
 
   visitChanged(work = STEP_WORK): void {
+    /** The last delete that still had marks. Finding one is slow beside many that were just removed, so that is not repeated. */
+    let unfinished: string | undefined;
+    // A new iterator would pass all deleted entries again.
+    let keys = this.#changed.values();
     for (let left = work; left > 0; left--) {
-      const [key] = this.#changed;
+      const key = keys.next().value;
       if (key !== undefined) {
         this.#changed.delete(key);
         this.#visit(key);
@@ -207,9 +211,11 @@ export class Purger {
       const [parent, id] = this.#lifted.pop() ?? [];
       if (id === undefined) return;
       for (const child of this.#engine.marks.childrenOf(id, parent)) if (!this.#note(child)) break;
+      keys = this.#changed.values();
+      if (id === unfinished) continue;
       // After a whole restore, no key has that id any more.
-      const [other] = this.#engine.marks.childrenOf(id);
-      while (other === undefined && this.#lifted.at(-1)?.[1] === id) this.#lifted.pop();
+      if (this.#engine.marks.childrenOf(id).next().done !== true) unfinished = id;
+      else while (this.#lifted.at(-1)?.[1] === id) this.#lifted.pop();
     }
   }
 
@@ -460,12 +466,14 @@ export class Purger {
         ?.deletions.find((each) => each.id === id && (each.parent ?? key) === (parent ?? key));
     const deletion = find();
     if (deletion === undefined) return;
+    const edits: Edit[] = [];
     let count = 0;
-    // A small row goes in one step. Once its `id` is gone, nothing can bring back a large one.
+    // A small row goes in one step and one write. Once its `id` is gone, nothing can bring back a large one.
     for (const edit of this.#erasuresOf(key, deletion)) {
-      this.#write([edit]);
-      if (++count > STEP_WORK) yield;
+      edits.push(edit);
+      if (++count > STEP_WORK) yield this.#write(edits.splice(0));
     }
+    this.#write(edits);
     const rest = removesMark ? find() : undefined;
     if (rest !== undefined) {
       this.#write([removeMarks(key, [rest])]);
