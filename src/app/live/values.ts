@@ -147,8 +147,10 @@ function itemsOf(): (fields: readonly Branch[]) => readonly LiveItem<Value>[] {
 }
 
 function inMovedOrder(items: readonly LiveItem<Value>[], to: NonNullable<Moves>, at: Moves): LiveItem<Value>[] {
+  // As the name of a property, each id would be interned again.
+  const places = new Map(Object.entries(to));
   const placed = items.map((item) => {
-    const place = to[item.id];
+    const place = places.get(item.id);
     return { item, place: typeof place === 'string' && at?.[place] === item.id && isPosition(place) ? place : item.id };
   });
   return placed.sort((a, b) => (a.place < b.place ? -1 : 1)).map(({ item }) => item);
