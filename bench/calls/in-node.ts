@@ -42,9 +42,7 @@ export async function timeInNode(through: NodeInterface, plan: Plan, dir: string
     if (through !== 'leaf') return { store: member, ...(space && { space }), client: new Client(address) };
     const leaf = await open({ ...onDisk(), role: 'leaf', join: [address] });
     await leaf.synced();
-    if (plan.varied !== 'unsent') return { store: leaf, settle: () => leaf.synced({ timeoutMs: 60_000 }) };
-    await leaf.pauseSync();
-    return { store: leaf };
+    return { store: leaf, settle: async () => plan.varied === 'unsent' || leaf.synced({ timeoutMs: 60_000 }) };
   }
 
   const bindToClient: Driver['bind'] = ({ both, http }, { client, definitions }) => {

@@ -169,8 +169,7 @@ export const VARIATIONS = {
           .catch(() => {});
       }),
   },
-  /** The leaf's sync is paused. */
-  unsent: { count: 500, add: (s, count) => addTasks(s, count, 'a', 'other') },
+  unsent: { count: 500, add: (s, count) => s.store.pauseSync().then(() => addTasks(s, count, 'a', 'other')) },
   'row-text': { count: 50_000, add: (s, count) => s.tasks.update('row', { text: 'x'.repeat(count) }) },
   'row-set': {
     count: 200,

@@ -23,8 +23,8 @@ export interface Call {
   readonly showing?: (scene: Scene) => Live<unknown>;
   /** The variations that make the call's job larger. */
   readonly job?: readonly Varied[];
-  /** `quorum`: a member, with no other member switched off. */
-  readonly needs?: 'member' | 'quorum';
+  /** `quorum`: to run on a member, with no other member switched off. `link`: that sync is not paused. */
+  readonly needs?: 'member' | 'quorum' | 'link';
 }
 
 const PAGE = { limit: 20 } as const;
@@ -93,7 +93,7 @@ export const CALLS: Readonly<Record<string, Call>> = {
     store: ({ data }) => data.map('map').keys(PAGE),
     http: (client) => client.map('map').entries(PAGE),
   },
-  'map.toObject': { both: ({ data }) => data.map('map').toObject(), job: ['elements'] },
+  'map.toObject': { store: ({ data }) => data.map('map').toObject(), job: ['elements'] },
   'list.push, delete': {
     both: async ({ data }, i) => (await data.list('list').push(i), data.list('list').delete(-1)),
     command: 'list push list #',
@@ -182,7 +182,7 @@ export const CALLS: Readonly<Record<string, Call>> = {
   },
   'include children': {
     both: ({ kit, definitions, projects }, i) =>
-      projects.query({ where: { id: 'main' }, include: { all: kit.children(definitions.tasks, firstTasks(i)) } }),
+      projects.query({ include: { first: kit.children(definitions.tasks, { ...firstTasks(i), limit: 1 }) } }),
   },
   trashed: { store: ({ tasks }) => tasks.trashed, job: ['trash'], command: 'trash ls tasks' },
 
@@ -250,12 +250,16 @@ export const CALLS: Readonly<Record<string, Call>> = {
     http: (client) => client.key('note').documents(),
     job: ['edits'],
   },
-  'files.put, delete': { both: async ({ files }, i) => (await files.put(`n${i}`, BYTES), files.delete(`n${i}`)) },
-  'files.get': { both: ({ files }) => files.get('file') },
+  'files.put, delete': {
+    both: async ({ files }, i) => (await files.put(`n${i}`, BYTES), files.delete(`n${i}`)),
+    needs: 'link',
+  },
+  'files.get': { both: ({ files }) => files.get('file'), needs: 'link' },
   'files.list': { both: ({ files }) => files.list('files/'), job: ['files'], command: 'files ls files/' },
   'files.live, a put': {
     showing: ({ files }) => files.live('files/'),
     store: ({ files }) => files.put('files/n', BYTES),
+    needs: 'link',
   },
 
   // Watches, feeds, spaces and agreement

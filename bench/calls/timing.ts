@@ -25,6 +25,10 @@ export const ratioMaxOf = ({ job }: Call, varied: Varied): number => 2 * (job?.i
 /** A round has this many calls, or fewer if they take longer than `ms`. */
 const ROUND = { calls: 3, ms: 4 } as const;
 
+const LACKS: Partial<Record<Varied, Call['needs']>> = { tombstones: 'quorum', unsent: 'link' };
+
+const IDLE = { intervalMs: 100, cpuMs: 20, intervalsMax: 50 } as const;
+
 export interface Plan {
   readonly varied: Varied;
   readonly rounds: { readonly atLeast: number; readonly atMost: number };
@@ -50,7 +54,9 @@ export interface Timing {
 }
 
 export const bindToStore: Driver['bind'] = ({ both, store = both, needs }, scene) =>
-  needs !== undefined && scene.store.status().role === 'leaf' ? undefined : store && ((i) => store(scene, i));
+  needs !== undefined && needs !== 'link' && scene.store.status().role === 'leaf'
+    ? undefined
+    : store && ((i) => store(scene, i));
 
 export async function timeCalls(driver: Driver, plan: Plan): Promise<Timing[]> {
   const definitions = definitionsOf(driver.kit);
@@ -63,14 +69,23 @@ export async function timeCalls(driver: Driver, plan: Plan): Promise<Timing[]> {
     await scene.settle?.();
     scenes.push(scene);
   }
+  await idle(driver);
   const timings: Timing[] = [];
   for (const [name, call] of Object.entries(CALLS)) {
-    if (driver.bind(call, scenes[0]!) === undefined || (call.needs === 'quorum' && plan.varied === 'tombstones'))
-      continue;
+    if (driver.bind(call, scenes[0]!) === undefined || (call.needs && LACKS[plan.varied] === call.needs)) continue;
     const failed = (error: unknown) => ({ smallMs: Number.NaN, largeMs: Number.NaN, failure: String(error) });
     timings.push({ name, ...(await timeCall(driver, plan, call, scenes).catch(failed)) });
   }
   return timings;
+}
+
+/** Waits until checkpoints and the upkeep of indexes have ended. */
+async function idle({ cpuMs }: Driver): Promise<void> {
+  for (let i = 0; i < IDLE.intervalsMax; i++) {
+    const beforeMs = await cpuMs();
+    await new Promise((resolve) => setTimeout(resolve, IDLE.intervalMs));
+    if ((await cpuMs()) - beforeMs < IDLE.cpuMs) return;
+  }
 }
 
 async function timeCall(
