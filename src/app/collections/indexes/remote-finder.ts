@@ -33,13 +33,18 @@ const FEW_ROWS = 1_000;
  */
 const ALL = INDEX_ENTRIES_MAX + 1;
 
+export interface RemotePlan extends QueryPlan {
+  /** A field for each of whose values the limit applies, such as the reference of included children. The result may have more rows. */
+  readonly per?: string;
+}
+
 export interface Found {
   /** The rows to read and test. */
   readonly ids: readonly string[];
   /** Further rows that match, unless a row that they refer to is missing. They have only the values of their entries. */
   readonly matches: readonly ValidRow[];
-  /** Rows that sort after this one may have been left out. */
-  readonly last?: ValidRow | undefined;
+  /** Rows that sort after one of these, and have its value in the field `per`, may have been left out. */
+  readonly lasts?: readonly ValidRow[];
 }
 
 /** The member has sent only the start of a range. */
@@ -62,28 +67,36 @@ export class RemoteFinder {
   /** Finds at least `count` rows that may match, or all. Returns undefined if the caller has to read the collection. */
   async find(
     rows: RemoteRows,
-    plan: QueryPlan,
+    plan: RemotePlan,
     wanted: 'rows' | 'ids',
     count: number,
     options: ReadOptions,
   ): Promise<Found | undefined> {
-    const { search, byId, after } = plan;
+    const { search, byId, after, per } = plan;
     const fit = bestFit(this.#indexesFor(plan), plan, wanted);
     if (search !== undefined) {
       const isAlone = fit === undefined || (byId !== undefined && fit.fixedCount + fit.bounds.length === 0);
-      const limit = !isAlone ? FEW_ROWS : byId === undefined ? ALL : Math.min(count + 1, ALL);
+      const limit = !isAlone ? FEW_ROWS : byId === undefined || per !== undefined ? ALL : Math.min(count + 1, ALL);
       const from = byId && after && after.id.length <= PATH_BYTES_MAX ? after.id : undefined;
       const words = { prefixes: search.prefixes.slice(0, 100), from };
       const answer = await this.#ask(rows, { ranges: [], words, reverse: byId === 'desc', limit }, options);
       if (answer === undefined) return undefined;
       const { found, unindexed } = answer;
-      const last = found.length < limit ? undefined : rowOfValues([['id', 'asc']], [found.at(-1)]);
-      if (isAlone || last === undefined) return { ids: [...found, ...unindexed], matches: [], last };
+      const lasts = found.length < limit ? [] : [rowOfValues([['id', 'asc']], [found.at(-1)])];
+      if (isAlone || lasts.length === 0) return { ids: [...found, ...unindexed], matches: [], lasts };
     }
     // A listing has the order of the ids too, and needs no second request.
     const isListing = wanted === 'rows' && byId !== undefined && plan.conditions.length === 0;
     if (fit === undefined || isListing || fit.combinations.length > INDEX_RANGES_MAX) return undefined;
-    return this.#findIn(rows, fit, plan, wanted, fit.coversOrder ? count : Number.POSITIVE_INFINITY, options);
+    const isPerRange = per === undefined || fit.fields.slice(0, fit.fixedCount).some(([name]) => name === per);
+    return this.#findIn(
+      rows,
+      fit,
+      plan,
+      wanted,
+      fit.coversOrder && isPerRange ? count : Number.POSITIVE_INFINITY,
+      options,
+    );
   }
 
   /** A row whose reference shows as cleared has its entries in the wrong place. That matters if the query may want it. */
@@ -99,7 +112,7 @@ export class RemoteFinder {
   async #findIn(
     rows: RemoteRows,
     fit: Fit,
-    plan: QueryPlan,
+    plan: RemotePlan,
     wanted: 'rows' | 'ids',
     count: number,
     options: ReadOptions,
@@ -109,6 +122,7 @@ export class RemoteFinder {
     const ranges = fit.combinations.map((combination) =>
       rangeOf(fit, combination, String.fromCharCode(fit.number), plan, after),
     );
+    const parts = plan.per === undefined ? [fit] : fit.combinations.map((each) => ({ ...fit, combinations: [each] }));
     // Candidates are read in pages of 64, 128 and so on, and the last page that is needed must be whole.
     for (let limit = 2 * count + 64; ; limit *= 8) {
       const request = { ranges, reverse: fit.isReversed, limit: Math.min(limit, ALL) };
@@ -119,17 +133,22 @@ export class RemoteFinder {
       const isWanted = ({ id, row }: ValidRow): boolean =>
         !unindexed.has(id) && (this.#includesTrash || row[TRASHED] === undefined);
       const found: ValidRow[] = [];
+      const lasts: ValidRow[] = [];
       try {
-        for (const { values } of isSorted
-          ? sortedCandidates(stored, fit, plan, after)
-          : allCandidates(stored, fit, plan))
-          if (isWanted(values) && found.push(values) === count) break;
+        for (const part of parts) {
+          const end = found.length + count;
+          for (const { values } of isSorted
+            ? sortedCandidates(stored, part, plan, after)
+            : allCandidates(stored, part, plan))
+            if (isWanted(values) && found.push(values) === end) break;
+          if (found.length === end) lasts.push(found.at(-1)!);
+        }
       } catch (error) {
         if (error instanceof Cut) continue;
         throw error;
       }
       if (wanted === 'ids' && fit.coversFilter) return { ids: answer.unindexed, matches: found };
-      return { ids: [...found.map(({ id }) => id), ...unindexed], matches: [], last: found[count - 1] };
+      return { ids: [...found.map(({ id }) => id), ...unindexed], matches: [], lasts };
     }
   }
 

@@ -250,7 +250,7 @@ export class RemoteCollection<F extends Fields> extends Opaque {
     } catch (error) {
       // If the row exists, the node answers with `RowExists`, or with the result of an earlier attempt.
       const mayExist = isProvided && earlier === undefined && hasCode(error, ['InvalidRow']);
-      if (!mayExist || !(await this.#table.target(rows, id, options)).exists) throw error;
+      if (!mayExist || !(await this.#table.target(rows, id, options, {})).exists) throw error;
     }
     if (after !== undefined && !definition.isOrdered) throw unordered(definition);
     const placed = definition.isOrdered
@@ -349,7 +349,8 @@ export class RemoteCollection<F extends Fields> extends Opaque {
     const after = afterIn(options);
     if (!this.definition.isOrdered) throw unordered(this.definition);
     return this.#inOneSession(options, async (rows, copied) => {
-      if (!canHave(this.definition, id) || !(await this.#table.target(rows, id, waitOf(copied))).exists) return MISSING;
+      if (!canHave(this.definition, id) || !(await this.#table.target(rows, id, waitOf(copied), {})).exists)
+        return MISSING;
       if (after === id) return { dots: [] };
       const order = await this.#table.order(rows, after, waitOf(copied));
       return rows.update(this.#table.keyOf(id), [], { ...copied, positions: this.#place(order, id, after) });

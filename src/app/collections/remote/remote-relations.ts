@@ -21,6 +21,7 @@ import { invalidRow, registerOf } from '../writing/edits.ts';
 import { isSame } from '../schema/equality.ts';
 import type { IncludePlan } from '../queries/include.ts';
 import { planOf, type QueryPlan, withCondition } from '../queries/query-plan.ts';
+import type { RemotePlan } from '../indexes/remote-finder.ts';
 import { FetchedRows, missingParents } from './remote-parents.ts';
 import { RemoteTable } from './remote-table.ts';
 import type { AnyRow } from '../reading/rows.ts';
@@ -187,10 +188,10 @@ function afterOperations(source: RowSource, operations: readonly RowOperation[])
 }
 
 /** Returns the plan for all children of the parents, without a limit. */
-function childrenPlan(plan: QueryPlan, { column }: Reference, parentIds: Iterable<unknown>): QueryPlan {
+function childrenPlan(plan: QueryPlan, { column }: Reference, parentIds: Iterable<unknown>): RemotePlan {
   const ids = new Set(parentIds);
   const condition = { name: column.name, test: (value: unknown) => ids.has(value), values: [...ids] };
-  return { ...withCondition(plan, condition), limit: Number.POSITIVE_INFINITY };
+  return { ...withCondition(plan, condition), per: column.name };
 }
 
 /** A device would not hold a collection that it may not read, and would find no rows there. */

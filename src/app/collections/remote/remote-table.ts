@@ -5,14 +5,15 @@
  */
 import { elementPath, type Path } from '../../../../crdts/encoding/path.ts';
 import { ID, isId, ORDER, suffixOf, TRASHED } from '../../../../crdts/rows/row-layout.ts';
+import { addToGroup } from '../../../../crdts/ordered/groups.ts';
 import type { Value } from '../../../../crdts/encoding/value.ts';
 import { share } from '../../live/sharing.ts';
 import { withOwnSignal } from '../../../platform/system/abort.ts';
 import { soon } from '../../../platform/system/timers.ts';
 import type { Definition, Reference } from '../schema/definition.ts';
 import { type FieldValues, fieldValues } from '../reading/field-values.ts';
-import { type Target, unscannedSets, withCleared } from '../writing/edits.ts';
-import { type Found, RemoteFinder } from '../indexes/remote-finder.ts';
+import { fieldsReadFor, type Target, withCleared } from '../writing/edits.ts';
+import { type Found, RemoteFinder, type RemotePlan } from '../indexes/remote-finder.ts';
 import type { Origin } from '../writing/whole-rows.ts';
 import { lastPlan, type Placed } from '../writing/order.ts';
 import { isSelected } from '../queries/query.ts';
@@ -49,6 +50,8 @@ const PAGE_ROWS = 1_000;
 const POSITIONS = new RowReader({ columns: new Map() });
 
 const NONE_MISSING: ParentTests = { isMissing: () => false, isInTrash: () => false };
+
+const totalLimitOf = ({ limit, per }: RemotePlan): number => (per === undefined ? limit : Number.POSITIVE_INFINITY);
 
 export class RemoteTable {
   readonly #definition: Definition;
@@ -137,13 +140,7 @@ export class RemoteTable {
     options?: ReadOptions,
     changes?: object,
   ): Promise<Target & { readonly exists: boolean }> {
-    const unread = changes === undefined ? [] : unscannedSets(this.#definition, changes);
-    const listed = await this.#fetch(
-      rows,
-      id,
-      options,
-      this.#fields.filter((name) => !unread.includes(name)),
-    );
+    const listed = await this.#fetch(rows, id, options, changes && [ID, ...fieldsReadFor(this.#definition, changes)]);
     const map = this.pathOf(id);
     const fields = new Map(listed.fields.map((each) => [map + suffixOf(each.field, each.type), each]));
     const stored: Target['stored'] = {
@@ -162,9 +159,10 @@ export class RemoteTable {
   }
 
   /** Memory grows with the result, not with the collection. Without an index, only an order by id stops reading at the limit. */
-  async query(rows: RemoteRows, plan: QueryPlan, options: ReadOptions = {}): Promise<ValidRow[]> {
-    const { compare, limit, after, byId } = plan;
-    const indexed = limit === 0 ? [] : await this.#queryIndex(rows, plan, options);
+  async query(rows: RemoteRows, plan: RemotePlan, options: ReadOptions = {}): Promise<ValidRow[]> {
+    const { compare, after, byId } = plan;
+    const limit = totalLimitOf(plan);
+    const indexed = plan.limit === 0 ? [] : await this.#queryIndex(rows, plan, options);
     if (indexed !== undefined) return indexed;
     let found: ValidRow[] = [];
     const range = byId === undefined ? {} : { reverse: byId === 'desc', limit: after ? 1_000 : Math.min(limit, 1_000) };
@@ -179,8 +177,9 @@ export class RemoteTable {
   }
 
   /** Returns undefined if the caller has to read all rows. */
-  async #queryIndex(rows: RemoteRows, plan: QueryPlan, options: ReadOptions): Promise<ValidRow[] | undefined> {
-    const { compare, limit, after } = plan;
+  async #queryIndex(rows: RemoteRows, plan: RemotePlan, options: ReadOptions): Promise<ValidRow[] | undefined> {
+    const { compare, limit, after, per } = plan;
+    const groupOf = ({ row }: ValidRow): unknown => per && row[per];
     const asked = new Set<string>();
     const selected: ValidRow[] = [];
     for (let count = limit; ; count *= 4) {
@@ -189,10 +188,14 @@ export class RemoteTable {
       const ids = found.ids.filter((id) => asked.size < asked.add(id).size);
       for (const stored of await this.#several(rows, ids, options))
         if (isSelected(plan, stored, after)) selected.push(stored);
+      const groups = new Map<unknown, ValidRow[]>();
+      for (const row of selected.sort(compare)) addToGroup(groups, groupOf(row), row);
       // A row may have moved beyond `last` since its entry was read. Rows that were not read may then precede it.
-      const { last } = found;
-      const first = last === undefined ? selected : selected.filter((row) => compare(row, last) <= 0);
-      if (last === undefined || first.length >= limit) return first.sort(compare).slice(0, limit);
+      const isFull = (last: ValidRow): boolean => {
+        const row = groups.get(groupOf(last))?.[limit - 1];
+        return row !== undefined && compare(row, last) <= 0;
+      };
+      if ((found.lasts ?? []).every(isFull)) return selected.slice(0, totalLimitOf(plan));
     }
   }
 
