@@ -177,8 +177,9 @@ export const VARIATIONS = {
   },
   edits: { count: 200, add: (s, count) => inTurn(count, (id) => (s.text.insert(0, id), s.provider.saved())) },
   files: { count: 50, add: (s, count) => inTurn(count, (id) => s.files.put(`files/${id}`, BYTES)) },
+  /** They stay open. A leaf opens at most 200. */
   spaces: {
-    count: 20,
+    count: 15,
     add: ({ store }, count) => inTurn(count, async (id) => (await store.space(`a:${id}`)).register('key').set(id)),
   },
   jobs: {

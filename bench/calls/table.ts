@@ -170,7 +170,9 @@ export const CALLS: Readonly<Record<string, Call>> = {
   'query in the manual order': {
     both: ({ kit, cards }, i) => cards.query({ where: { title: kit.not(`${i}`) }, limit: 2 }),
   },
-  'query by id': { both: ({ tasks }, i) => tasks.query({ range: ranks(i), orderBy: ['id', 'desc'], ...PAGE }) },
+  'query by id': {
+    both: ({ kit, tasks }, i) => tasks.query({ where: { text: kit.not(`${i}`) }, orderBy: ['id', 'desc'], ...PAGE }),
+  },
   'count by an index': { both: ({ tasks }, i) => tasks.count({ where: { project: 'main' }, range: ranks(i) }) },
   'sum by an index': { both: ({ tasks }, i) => tasks.sum('rank', { where: { project: 'main' }, range: ranks(i) }) },
   'search, a rare word': { both: ({ tasks }, i) => tasks.query({ search: 'z00001', limit: 20 + i }) },
