@@ -4,6 +4,7 @@
  *
  * Tabs of other releases parse the lock's name, so items may only be appended. Up to 0.6.0, it has no fourth item.
  */
+import { leaderLockOf } from '../tabs/election.ts';
 
 export interface TabState {
   /** The spaces with work that is only in the tab's memory. */
@@ -13,11 +14,13 @@ export interface TabState {
 
 export class WorkLock {
   readonly #locks: LockManager | undefined = globalThis.navigator?.locks;
+  readonly #leaderLock: string;
   readonly #prefix: string;
   #held: { readonly name: string; readonly release: () => void } | undefined;
 
   constructor(name: string) {
-    this.#prefix = `hearsay: ${name} (work) `;
+    this.#leaderLock = leaderLockOf(name);
+    this.#prefix = `${this.#leaderLock} (work) `;
   }
 
   /** False without Web Locks, as over plain HTTP. */
@@ -44,23 +47,33 @@ export class WorkLock {
 
   /** Returns the state of each tab that holds a lock. */
   async holders(): Promise<Map<string, TabState>> {
-    return new Map((await this.#reports())?.map(([tab, busy, isHidden]) => [tab, { busy, isHidden }]));
+    const { held = [] } = (await this.#query()) ?? {};
+    return new Map(
+      held.flatMap((lock) => this.#reportsOf(lock)).map(([tab, busy, isHidden]) => [tab, { busy, isHidden }]),
+    );
   }
 
-  /** Resolves with true if a tab of 0.6.0 has the store open, or if the browser cannot tell. */
+  /** Resolves with true if a tab of 0.6.0 or earlier has the store open, or if the browser cannot tell. */
   async mayHaveOlderTab(): Promise<boolean> {
-    return (await this.#reports())?.some((report) => report.length < 4) ?? true;
+    const locks = await this.#query();
+    if (locks === undefined) return true;
+    const all = [...(locks.held ?? []), ...(locks.pending ?? [])];
+    const newer = new Set(all.filter((lock) => this.#reportsOf(lock)[0]?.[3]).map(({ clientId }) => clientId));
+    // The oldest releases have only the leader's lock, or wait for it.
+    const isOfStore = (lock: LockInfo): boolean => lock.name === this.#leaderLock || this.#reportsOf(lock).length > 0;
+    return all.some((lock) => isOfStore(lock) && !newer.has(lock.clientId));
   }
 
-  /** Undefined if the locks cannot be listed. */
-  async #reports(): Promise<[tab: string, busy: string[], isHidden: boolean, isNewer?: true][] | undefined> {
+  async #query(): Promise<LockManagerSnapshot | undefined> {
     try {
-      const names = (await this.#locks?.query())?.held?.map(({ name = '' }) => name);
-      return names
-        ?.filter((name) => name.startsWith(this.#prefix))
-        .map((name) => JSON.parse(name.slice(this.#prefix.length)));
+      return await this.#locks?.query();
     } catch {
       return undefined;
     }
+  }
+
+  /** Empty for a lock of another kind or store. */
+  #reportsOf({ name = '' }: LockInfo): [tab: string, busy: string[], isHidden: boolean, isNewer?: true][] {
+    return name.startsWith(this.#prefix) ? [JSON.parse(name.slice(this.#prefix.length))] : [];
   }
 }

@@ -18,7 +18,7 @@
 import { soon } from '../../platform/system/timers.ts';
 
 /** A newer tab takes this lock from an older one, so its name must not change. */
-const leaderLockOf = (name: string): string => `hearsay: ${name}`;
+export const leaderLockOf = (name: string): string => `hearsay: ${name}`;
 
 /**
  * Time without an answer after which the leader is considered gone. It is longer with locks, where only a hung leader
