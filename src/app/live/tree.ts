@@ -117,10 +117,18 @@ function branchOf(before: Branch | undefined, path: Path, level: number, update:
 }
 
 /** Names the fields as `MapHandle.toObject` does. */
-export function fieldsOf(children: readonly Branch[]): Map<string, Value> {
+function fieldsOf(children: readonly Branch[]): Map<string, Value> {
   const fields = new Map<string, Value>();
   for (const { name, type, value } of children) fields.set(fields.has(name) ? `${name} (${type})` : name, value);
   return fields;
+}
+
+/** Like `fieldsOf`, as an object. Each write to a live map builds one, and a `Map` in between would take most of that time. */
+export function objectOfFields(children: readonly Branch[]): Record<string, Value> {
+  // Without a prototype, `__proto__` is an ordinary name.
+  const fields = Object.create(null) as Record<string, Value>;
+  for (const { name, type, value } of children) fields[name in fields ? `${name} (${type})` : name] = value;
+  return Object.setPrototypeOf(fields, Object.prototype) as typeof fields;
 }
 
 /** Returns the value of a register, counter or flag, or undefined if it is absent. */

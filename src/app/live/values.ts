@@ -19,7 +19,7 @@ import type { AppStore } from '../../api/store/app-store.ts';
 import { Cursor, type Hub, hubOf } from './hub.ts';
 import { type Live, LiveValue } from './live.ts';
 import { isSameArray } from './sharing.ts';
-import { type Branch, fieldsOf, NO_BRANCHES, patch, type Records } from './tree.ts';
+import { type Branch, NO_BRANCHES, objectOfFields, patch, type Records } from './tree.ts';
 
 /** The data of one type under one key, as in `Store.scan`. */
 export interface LiveKey {
@@ -107,7 +107,7 @@ function plainValue(path: Path, branch: Branch | undefined): unknown {
 }
 
 const objectOf = (fields: readonly Branch[]): object =>
-  fields.length === 0 ? NO_FIELDS : Object.freeze(Object.fromEntries(fieldsOf(fields)));
+  fields.length === 0 ? NO_FIELDS : Object.freeze(objectOfFields(fields));
 
 /** Wraps `make` so that an unchanged branch gives the same result. */
 function perBranch<T>(make: (branch: Branch) => T): (branch: Branch) => T {

@@ -25,7 +25,7 @@ import { amountIn, ledgerIn } from '../../../../crdts/stocks/stock-records.ts';
 import { counterValue } from '../../../../crdts/types/counter.ts';
 import { registerValue } from '../../../../crdts/types/register.ts';
 import type { Value } from '../../../../crdts/encoding/value.ts';
-import { fieldsOf, NO_BRANCHES, patch, type Records } from '../../live/tree.ts';
+import { NO_BRANCHES, objectOfFields, patch, type Records } from '../../live/tree.ts';
 
 /** The fields of one row. Each method takes a suffix of the type that it is named after. */
 export interface FieldValues {
@@ -120,7 +120,7 @@ class LocalFieldValues implements FieldValues {
 
   all(): ReturnType<FieldValues['all']> {
     const whole = { records: this.#records(), isWhole: true, nowMs: this.#nowMs };
-    return Object.fromEntries(fieldsOf(patch(NO_BRANCHES, this.#row.map.length, whole)));
+    return objectOfFields(patch(NO_BRANCHES, this.#row.map.length, whole));
   }
 
   /** Returns all records with their whole paths, present or not. */
