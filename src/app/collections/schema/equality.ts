@@ -19,6 +19,7 @@ export function isSame(a: unknown, b: unknown): boolean {
   if (a instanceof Uint8Array || b instanceof Uint8Array)
     return a instanceof Uint8Array && b instanceof Uint8Array && isSameArray(a, b);
   if (Array.isArray(a) && Array.isArray(b)) return a.length === b.length && a.every((item, i) => isSame(item, b[i]));
+  if (Array.isArray(a) || Array.isArray(b) || isPlain(a) !== isPlain(b)) return false;
   if (!isPlain(a) || !isPlain(b)) return keyOf(a) === keyOf(b);
   return (
     Object.keys(a).every((key) => isSame(a[key], own(b, key))) &&
@@ -32,6 +33,8 @@ export const own = (value: unknown, key: string | number): unknown =>
 
 /** Returns a text that is equal for equal values. As in the store, an undefined property counts as absent. */
 export function keyOf(value: unknown, parents: readonly object[] = []): string {
+  // Escaping a huge text would take seconds.
+  if (typeof value === 'string') return `text ${value.length} ${value}`;
   if (!isObject(value) || value instanceof Date) return keyOfQuery(value);
   if (parents.includes(value)) return `parent ${parents.indexOf(value)}`;
   // Bytes that are too large to store equal only themselves. Their text may exceed the length of a string.
