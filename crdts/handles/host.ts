@@ -23,7 +23,7 @@ export interface Host<W> {
   entries(path: Path): readonly Entry[];
   /**
    * Yields the records with `start` <= path < `end`, in path order or reversed. It is safe to write while iterating.
-   * With `maySkip`, it may leave out records that are not present.
+   * With `maySkip`, it may leave out records that are blank.
    */
   scan(start: Path, end: Path, reverse?: boolean, maySkip?: boolean): Iterable<readonly [Path, readonly Entry[]]>;
   /** A token that stays the same only while no record changes, so that earlier reads can be reused. Undefined if the host cannot tell. */
@@ -129,6 +129,13 @@ export function isPresent(path: Path, entries: readonly Entry[], nowMs: number):
   if (type === 'flag' && nowMs !== 0 && isDeadlinePath(path)) return false;
   return type === 'register' || type === 'counter' ? hasLiveEntry(entries, nowMs) : isOn(entries, nowMs);
 }
+
+/**
+ * Whether no listing needs the record, at any time (crdts/records/blank-ranges.ts). What has expired is not blank: a deadline can
+ * be extended, and a wall clock set back.
+ */
+export const isBlank = ([path, entries]: readonly [Path, readonly Entry[]]): boolean =>
+  !isPresent(path, unhide(entries), 0) && !(hasLiveEntry(entries, 0) && isLedgerPath(path));
 
 /**
  * A scan steps over this many records of an already reported group before it seeks past the group. Starting a new scan

@@ -13,7 +13,7 @@ import { firstIndex } from '../ordered/search.ts';
 import type { Entry } from './record.ts';
 
 /** A jump starts a new scan, which costs about as much as reading this many records. */
-const RECORDS_MIN = 16;
+export const BLANK_RECORDS_MIN = 16;
 
 /** Beyond this number, all ranges are forgotten. */
 const RANGES_MAX = 10_000;
@@ -48,33 +48,39 @@ export class BlankRanges {
     end: Path,
     reverse: boolean,
   ): Generator<Item> {
-    // A scan reads ahead, so it may have missed what was written since it began.
-    const changeCount = this.#changeCount;
     /** The blank records since the last one that was not. */
     let run: { readonly first: Path; last: Path; count: number } | undefined;
-    const endRun = (): void => {
-      if (run !== undefined && run.count >= RECORDS_MIN && changeCount === this.#changeCount)
+    let changeCount = this.#changeCount;
+    const remember = (): void => {
+      if (run !== undefined && run.count >= BLANK_RECORDS_MIN && changeCount === this.#changeCount)
         this.#add(reverse ? run.last : run.first, endOfPrefix(reverse ? run.first : run.last));
-      run = undefined;
     };
     while (start < end) {
-      let known: Range | undefined;
+      let skipped: Range | undefined;
       for (const item of read(start, end)) {
         const [path] = item;
-        if (isBlank(item)) {
+        if (!isBlank(item)) {
+          remember();
+          run = undefined;
+        } else if (changeCount !== this.#changeCount) {
+          // A scan reads ahead, so it may have missed what was written since it began. Begin another.
+          [run, changeCount, skipped] = [undefined, this.#changeCount, [path, endOfPrefix(path)]];
+        } else {
+          skipped = this.#rangeAt(path);
           run ??= { first: path, last: path, count: 0 };
           run.last = path;
-          known = this.#rangeAt(path);
-          run.count += known === undefined ? 1 : RECORDS_MIN;
-          if (known !== undefined) break;
-        } else endRun();
+          run.count += skipped === undefined ? 1 : BLANK_RECORDS_MIN;
+          // The caller may stop within the run.
+          if (run.count % BLANK_RECORDS_MIN === 0) remember();
+        }
+        if (skipped !== undefined) break;
         yield item;
       }
-      if (known === undefined) break;
-      if (reverse) end = known[0];
-      else start = known[1];
+      if (skipped === undefined) break;
+      if (reverse) end = skipped[0];
+      else start = skipped[1];
     }
-    endRun();
+    remember();
   }
 
   #rangeAt(path: Path): Range | undefined {

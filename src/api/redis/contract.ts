@@ -112,7 +112,6 @@ type StoredRecord = { readonly entries: readonly Entry[] } | null;
 
 /** There is one object for each loaded space, so caches can use it as their key. */
 export interface SpaceCopy {
-  storedRecord(path: Path): StoredRecord | undefined;
   storedRows(start: Path, end: Path): Iterable<readonly [Path, StoredRecord]>;
   /** `listener` is called inside the write, and must not read. */
   onChange(listener: (path: Path) => void): void;

@@ -188,10 +188,6 @@ class ReplicaCopy implements SpaceCopy {
     this.#replica = replica;
   }
 
-  storedRecord(path: Path): ReturnType<SpaceCopy['storedRecord']> {
-    return this.#replica.engine.storedRecord(path);
-  }
-
   storedRows(start: Path, end: Path): ReturnType<SpaceCopy['storedRows']> {
     return this.#replica.engine.storedRows(start, end);
   }

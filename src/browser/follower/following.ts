@@ -121,7 +121,7 @@ export class Following implements TabWriter, Successor {
     this.#overlay = new Overlay({ tab, pending: () => this.#pending.values(), nextDot: () => this.#nextDot() });
     this.#drafting = new Drafting({
       entries: (path) => this.#overlay.seen.entries(path),
-      scan: (start, end, reverse) => this.#overlay.seen.scan(start, end, reverse),
+      scan: (...range) => this.#overlay.seen.scan(...range),
       nextDot: () => this.#nextDot(),
       lists: () => this.#overlay.seen.lists,
     });
@@ -160,8 +160,8 @@ export class Following implements TabWriter, Successor {
     return this.#drafting.draft?.entries(path) ?? this.#overlay.seen.entries(path);
   }
 
-  scan(start: Path, end: Path, reverse = false): Iterable<readonly [Path, readonly Entry[]]> {
-    return (this.#drafting.draft ?? this.#overlay.seen).scan(start, end, reverse);
+  scan(start: Path, end: Path, reverse = false, maySkip = false): Iterable<readonly [Path, readonly Entry[]]> {
+    return (this.#drafting.draft ?? this.#overlay.seen).scan(start, end, reverse, maySkip);
   }
 
   /** A follower does not track whether its records have changed, so no read is reused. */

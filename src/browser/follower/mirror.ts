@@ -9,6 +9,8 @@ import type { Clock } from '../../../crdts/causality/clock.ts';
 import { decodeStoredRecord, Engine } from '../../../crdts/engine/engine.ts';
 import { hasCode } from '../../../crdts/errors/error.ts';
 import { isRecordKey, isRemovalKey, KEYS_END, pathOfRecordKey, RECORD_KEYS } from '../../../crdts/engine/key-layout.ts';
+import { isBlank } from '../../../crdts/handles/host.ts';
+import { BlankRanges } from '../../../crdts/records/blank-ranges.ts';
 import { Lists } from '../../../crdts/lists/list-counts.ts';
 import { type Path, keyPrefixOf, endOfPrefix } from '../../../crdts/encoding/path.ts';
 import type { Entry } from '../../../crdts/records/record.ts';
@@ -50,7 +52,8 @@ export class Mirror {
   readonly lists: Lists = new Lists(() => this.engine.mayHaveDeadlines);
   /** The key prefixes that the store holds. The same object until they change. */
   interests: Prefixes = null;
-  #memory = new TrackingStore(this.lists);
+  readonly #blanks = new BlankRanges();
+  #memory = new TrackingStore(this.lists, this.#blanks);
   #log = new RollingLog();
   #engine: Engine | undefined;
   #bases: ClockBases | undefined;
@@ -116,7 +119,13 @@ export class Mirror {
     return this.#shown.entries(path);
   }
 
-  *scan(start: Path, end: Path, reverse: boolean): Generator<readonly [Path, readonly Entry[]]> {
+  /** See `Host`. */
+  scan(start: Path, end: Path, reverse: boolean, maySkip = false): Generator<readonly [Path, readonly Entry[]]> {
+    if (!maySkip) return this.#scan(start, end, reverse);
+    return this.#blanks.scan((from, to) => this.#scan(from, to, reverse), isBlank, start, end, reverse);
+  }
+
+  *#scan(start: Path, end: Path, reverse: boolean): Generator<readonly [Path, readonly Entry[]]> {
     // A frame may arrive during the scan, and replace `#shown`.
     for (const [path, row] of this.engine.records(start, end, reverse)) yield [path, this.#shown.of(path, row)];
   }
@@ -182,7 +191,7 @@ export class Mirror {
   }
 
   async #reload(): Promise<void> {
-    const [memory, log] = [new TrackingStore(this.lists), new RollingLog()];
+    const [memory, log] = [new TrackingStore(this.lists, this.#blanks), new RollingLog()];
     await log.loadAll((take) => this.#database.read(0, take, memory.loadSegments), memory);
     memory.changed = null;
     [this.#memory, this.#log] = [memory, log];
@@ -213,8 +222,13 @@ export class Mirror {
     this.#memory.changed = new Set();
     this.#memory.haveRemovalsChanged = false;
     // A sliced removal has started to hide records, or the contents were reloaded.
-    if (haveRemovalsChanged || changed === null) this.lists.forget('');
+    if (haveRemovalsChanged || changed === null) this.#forgetShown('');
     this.#changed(changed && this.#withoutEvicted(this.#withCovered(changed)));
+  }
+
+  #forgetShown(prefix: Path): void {
+    this.lists.forget(prefix);
+    this.#blanks.forget(prefix);
   }
 
   /** Adds the other records of the keys with marks, because a delete or restore changes how they read. */
@@ -222,7 +236,7 @@ export class Mirror {
     const { engine } = this;
     const keys = [...changed].filter((path) => isMarkPath(path) || engine.marks.has(path)).map(keyPrefixOf);
     for (const key of new Set(keys)) {
-      this.lists.forget(key);
+      this.#forgetShown(key);
       for (const [path] of engine.storedRows(key, endOfPrefix(key))) changed.add(path);
     }
     return [...changed];
@@ -272,10 +286,12 @@ class TrackingStore extends LoadedStore implements KeyHook {
   /** True if the pending removals have changed. */
   haveRemovalsChanged = false;
   readonly #lists: Lists;
+  readonly #blanks: BlankRanges;
 
-  constructor(lists: Lists) {
+  constructor(lists: Lists, blanks: BlankRanges) {
     super();
     this.#lists = lists;
+    this.#blanks = blanks;
   }
 
   override put(key: Key, value: Uint8Array): void {
@@ -299,6 +315,7 @@ class TrackingStore extends LoadedStore implements KeyHook {
     if (!isRecordKey(key)) return;
     const path = pathOfRecordKey(key);
     if (!this.#lists.isEmpty) this.#lists.changed(path, ...versions.map(entriesOf));
+    this.#blanks.forget(path);
     this.changed?.add(path);
     if (this.changed !== null && this.changed.size > CHANGED_MAX) this.changed = null;
   }

@@ -30,7 +30,7 @@ const WITHOUT_LIMITS = { operations: Number.POSITIVE_INFINITY, bytes: Number.POS
 /** The data that reads use: the mirror or, until that has loaded, the store that this tab had as leader. */
 export interface Source {
   entries(path: Path): readonly Entry[];
-  scan(start: Path, end: Path, reverse: boolean): Iterable<readonly [Path, readonly Entry[]]>;
+  scan(start: Path, end: Path, reverse: boolean, maySkip?: boolean): Iterable<readonly [Path, readonly Entry[]]>;
   readonly lists?: Lists | undefined;
   /** The progress marks of all tabs. Set for the mirror. */
   readonly marks?: Pick<Marks, 'get'>;
@@ -110,7 +110,7 @@ export class Overlay {
     const source = this.#source;
     return {
       entries: (path) => source.entries(path),
-      scan: (start, end, reverse) => source.scan(start, end, reverse),
+      scan: (...range) => source.scan(...range),
       nextDot: this.#parts.nextDot,
       lists: () => source.lists,
     };

@@ -9,7 +9,7 @@
  *
  * Each yield is a *turn*, in which other work can run. A *thing* is the value of one type at a key or a field.
  */
-import { rangeUntil } from '../../../crdts/handles/host.ts';
+import { isBlank, rangeUntil } from '../../../crdts/handles/host.ts';
 import { decodeMark } from '../../../crdts/deletes/mark.ts';
 import { isMarkPath } from '../../../crdts/deletes/mark-path.ts';
 import type { Engine } from '../../../crdts/engine/engine.ts';
@@ -31,7 +31,7 @@ import {
   type TypeName,
   typeNameOf,
 } from '../../../crdts/encoding/path.ts';
-import type { Entry, StoredRecord } from '../../../crdts/records/record.ts';
+import type { Entry } from '../../../crdts/records/record.ts';
 import { Ledger } from '../../../crdts/stocks/stock-ledger.ts';
 import { isTransferPath, STOCK, stockRecordAt } from '../../../crdts/stocks/stock-path.ts';
 import type { Value } from '../../../crdts/encoding/value.ts';
@@ -76,30 +76,39 @@ const PASSED_MAX = 7;
 
 type Turns<Result> = Generator<void, Result>;
 
-type Readable = Pick<Subject, 'engine' | 'seen'>;
+/** With `readsBlanks`, `seen` gets every record. */
+type Readable = Pick<Subject, 'engine' | 'seen'> & { readonly readsBlanks?: true };
 
 /** The position of a pass. `next` and `leave` return true when the caller should yield. */
 class Cursor {
   readonly #engine: Engine;
   readonly #seen: Subject['seen'];
+  readonly #readsBlanks: boolean;
   #start: Path;
   #end: Path;
   readonly #reverse: boolean;
   /** Receives the paths of corrupt records, which are skipped. If undefined, a corrupt record throws. */
   readonly #corrupt: ((path: Path) => void) | undefined;
-  #rows!: Iterator<readonly [Path, StoredRecord]>;
+  #rows!: Iterator<readonly [Path, readonly Entry[]]>;
   #sinceTurn = 0;
   #bytesSinceTurn = 0;
   /** '' after the last record. */
   path!: Path;
-  row!: StoredRecord;
+  entries!: readonly Entry[];
   /** The size of the current record, and of all earlier ones. */
   bytes = 0;
   bytesPassed = 0;
 
-  constructor({ engine, seen }: Readable, start: Path, end: Path, reverse = false, corrupt?: (path: Path) => void) {
+  constructor(
+    { engine, seen, readsBlanks }: Readable,
+    start: Path,
+    end: Path,
+    reverse = false,
+    corrupt?: (path: Path) => void,
+  ) {
     this.#engine = engine;
     this.#seen = seen;
+    this.#readsBlanks = readsBlanks === true;
     this.#corrupt = corrupt;
     this.#start = start;
     this.#end = end;
@@ -108,13 +117,25 @@ class Cursor {
   }
 
   #begin(): boolean {
-    const [start, end, reverse, corrupt] = [this.#start, this.#end, this.#reverse, this.#corrupt];
-    const rows =
-      corrupt === undefined
-        ? validatedRows(this.#engine, start, end, reverse)
-        : readableRows(this.#engine, { start, end, reverse, corrupt });
-    this.#rows = rows[Symbol.iterator]();
+    const read = (start: Path, end: Path): Generator<readonly [Path, readonly Entry[]]> => this.#read(start, end);
+    this.#rows = this.#readsBlanks
+      ? read(this.#start, this.#end)
+      : this.#engine.blanks.scan(read, isBlank, this.#start, this.#end, this.#reverse);
     return this.next();
+  }
+
+  *#read(start: Path, end: Path): Generator<readonly [Path, readonly Entry[]]> {
+    const [engine, reverse, report] = [this.#engine, this.#reverse, this.#corrupt];
+    const corrupt = (path: Path): void => {
+      // A skipped record must not become part of a blank range.
+      engine.blanks.forget(path);
+      report?.(path);
+    };
+    const rows =
+      report === undefined
+        ? validatedRows(engine, start, end, reverse)
+        : readableRows(engine, { start, end, reverse, corrupt });
+    for (const [path, { entries }] of rows) yield [path, this.#seen(path, entries)];
   }
 
   next(): boolean {
@@ -125,12 +146,9 @@ class Cursor {
       this.bytes = 0;
       return false;
     }
-    const [path, row] = value;
-    const entries = this.#seen(path, row.entries);
-    this.path = path;
-    this.row = entries === row.entries ? row : { ...row, entries };
+    [this.path, this.entries] = value;
     this.bytes = this.path.length;
-    for (const { body } of this.row.entries) this.bytes += body.length;
+    for (const { body } of this.entries) this.bytes += body.length;
     this.#bytesSinceTurn += this.bytes;
     if (++this.#sinceTurn < STEP && this.#bytesSinceTurn < STEP_BYTES) return false;
     this.#sinceTurn = this.#bytesSinceTurn = 0;
@@ -168,7 +186,7 @@ class Room {
 function* thingsAt(cursor: Cursor, place: Path, nowMs: number, roomFor: (() => Room) | null): Turns<TypedValue[]> {
   const things: TypedValue[] = [];
   while (cursor.path.startsWith(place)) {
-    if (!isPresent(cursor.path, cursor.row.entries, nowMs)) {
+    if (!isPresent(cursor.path, cursor.entries, nowMs)) {
       if (cursor.next()) yield;
       continue;
     }
@@ -191,13 +209,13 @@ function* wholeAt(cursor: Cursor, thing: Path, type: TypeName, nowMs: number, ro
 
 function recordAt(cursor: Cursor, type: ParsedPath['type'], nowMs: number, room: Room): Value | undefined {
   room.spend(cursor.bytes);
-  return valueOf(type, cursor.row.entries, nowMs);
+  return valueOf(type, cursor.entries, nowMs);
 }
 
 function* setAt(cursor: Cursor, set: Path, nowMs: number, room: Room): Turns<Value> {
   const elements: Value[] = [];
   while (cursor.path.startsWith(set) && !room.isSpent) {
-    if (isPresent(cursor.path, cursor.row.entries, nowMs)) {
+    if (isPresent(cursor.path, cursor.entries, nowMs)) {
       room.spend(cursor.bytes);
       elements.push(parsePath(cursor.path).element as Value);
     }
@@ -216,13 +234,13 @@ function* mapAt(cursor: Cursor, map: Path, nowMs: number, room: Room): Turns<Val
   while (cursor.path.startsWith(map) && !room.isSpent) {
     if (stockRecordAt(cursor.path)?.map === map) {
       if (stock.length === 0) room.spend(cursor.bytes);
-      stock.push([cursor.path, cursor.row.entries]);
+      stock.push([cursor.path, cursor.entries]);
       // No turn is given inside a ledger, because half of a batch would give an amount that never was.
       cursor.next();
       continue;
     }
-    const { path, row } = cursor;
-    if (!isPresent(path, row.entries, nowMs)) {
+    const { path, entries } = cursor;
+    if (!isPresent(path, entries, nowMs)) {
       if (cursor.next()) yield;
       continue;
     }
@@ -274,7 +292,7 @@ export function* listThings(subject: Subject, options: ListOptions): Turns<Thing
   let records = 0;
   const roomFor = hasValues ? (): Room => new Room() : null;
   while (cursor.path !== '') {
-    if (!isPresent(cursor.path, cursor.row.entries, nowMs)) {
+    if (!isPresent(cursor.path, cursor.entries, nowMs)) {
       if (cursor.next()) yield;
       continue;
     }
@@ -349,7 +367,7 @@ export function* listElements(
   const items: Value[] = [];
   let bytes = 0;
   while (cursor.path !== '') {
-    if (isPresent(cursor.path, cursor.row.entries, subject.nowMs)) {
+    if (isPresent(cursor.path, cursor.entries, subject.nowMs)) {
       if (items.length === limit || bytes > PAGE_BYTES) return { items, isMore: true };
       bytes += cursor.bytes;
       items.push(parsePath(cursor.path).element as Value);
@@ -412,7 +430,7 @@ export function* wholeKeys(engine: Engine, start: Path, end: Path, nowMs: number
         passed.latest = { path, entry };
     return shown;
   };
-  const cursor = new Cursor({ engine, seen }, start, end);
+  const cursor = new Cursor({ engine, seen, readsBlanks: true }, start, end);
   while (cursor.path !== '') {
     const [key, before] = [passed as Passed, cursor.bytesPassed];
     const turns = thingsAt(cursor, key.place, nowMs, () => new Room());

@@ -7,7 +7,9 @@ import { Writer } from '../../../crdts/encoding/bytes.ts';
 import { Client } from '../../../src/api/client/index.ts';
 import { collection, defineCollection, field, ref, set, unsentRows } from '../../../src/app/collections/index.ts';
 import { keepsInputs } from '../../../src/app/collections/schema/output-kinds.ts';
+import { live } from '../../../src/app/live/index.ts';
 import { RecordedKeys } from '../../../src/app/live/unsent/recorded-keys.ts';
+import { ShownRecords } from '../../../src/core/replica/data/shown-records.ts';
 import { afterEachTidy, codeThrown, openStore } from '../../support/stores.ts';
 
 afterEachTidy();
@@ -89,6 +91,21 @@ describe('deleted records', () => {
     expectFirst(order[450]!);
   });
 
+  test('are read once by the listings of the HTTP API', async () => {
+    const store = await openStore();
+    const rows = collection(store, defineCollection('rows', { title: '' }));
+    for (const id of names(100)) void rows.insert({ id });
+    for (const id of names(99)) void rows.delete(id);
+    const list = async (): Promise<string[]> =>
+      (await store.inspect().list({ prefix: 'rows/' })).items.map(({ name }) => name);
+    await list();
+    const shown = vi.spyOn(ShownRecords.prototype, 'seen');
+    expect(await list()).toEqual(['rows/00099']);
+    expect(shown.mock.calls.length).toBeLessThan(20);
+    await rows.restore('00050');
+    expect(await list()).toEqual(['rows/00050', 'rows/00099']);
+  });
+
   test('hide no key that is added during a scan, and no row that is restored', async () => {
     const store = await openStore();
     const rows = collection(store, defineCollection('rows', { title: '' }));
@@ -104,6 +121,15 @@ describe('deleted records', () => {
     });
     expect(keys()).toEqual(['00000', '00000+', '00050']);
   });
+});
+
+test('a write to a live map reads no other field', async () => {
+  const map = (await openStore()).map('m');
+  for (const name of [...names(500), '__proto__']) void map.set(name, 0);
+  const stop = live(map).subscribe(() => {});
+  expect(readsOf(() => map.set('00001', 1))).toBeLessThan(10);
+  expect(live(map).get()).toStrictEqual(map.toObject());
+  stop();
 });
 
 test('a write to an unsent row does not list the other unsent rows', async () => {

@@ -24,8 +24,8 @@ export function withReadBudget(host: BatchingHost): BatchingPlaces {
   };
   const limited: typeof host = {
     entries: (path) => counted(host.entries(path)),
-    *scan(start, end, reverse) {
-      for (const [path, entries] of host.scan(start, end, reverse)) yield [path, counted(entries)];
+    *scan(...range) {
+      for (const [path, entries] of host.scan(...range)) yield [path, counted(entries)];
     },
     removeUnder(prefix) {
       for (const _ of limited.scan(prefix, endOfPrefix(prefix)));

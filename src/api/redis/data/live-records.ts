@@ -1,32 +1,19 @@
 /**
- * Scans the records of a space without their tombstones, and remembers long stretches of those as *gaps*.
+ * Scans the records of a space without their tombstones, and counts that work.
  *
- * Nearly every command looks for a record of its key, to learn the type. Tombstones stay while a member is off, so a
- * queue may begin with a million of them. Without gaps, each command would read them all.
- *
- * Invariant: after `refresh`, no gap contains a record with a value.
+ * Nearly every command looks for a record of its key, to learn the type. A queue may begin with a million tombstones, so the
+ * scan jumps over the stretches that an earlier one has found (crdts/records/blank-ranges.ts).
  */
 import type { Host } from '../../../../crdts/handles/host.ts';
 import type { Path } from '../../../../crdts/encoding/path.ts';
 import { type Entry, hasLiveEntry } from '../../../../crdts/records/record.ts';
-import { firstIndex } from '../../../../crdts/ordered/search.ts';
+import { BLANK_RECORDS_MIN } from '../../../../crdts/records/blank-ranges.ts';
 import { BYTES } from '../../../../crdts/encoding/value.ts';
 import type { SpaceCopy } from '../contract.ts';
 import { PlainKeys } from './plain-keys.ts';
 
-/** A seek costs about as much as reading a shorter stretch. */
-const GAP_RECORDS_MIN = 16;
-/** Beyond either, all gaps are forgotten. */
-const GAPS_MAX = 4_096;
-const CHANGES_MAX = 10_000;
 /** Enough for the keys that are in constant use. */
 const SAMPLES_MAX = 1_024;
-
-/** The paths with `from` <= path < `to`. */
-interface Gap {
-  readonly from: Path;
-  readonly to: Path;
-}
 
 /** Counts the *work* of a command, in the unit of `WORK_MAX` (src/api/redis/limits.ts). */
 export interface Budget {
@@ -42,18 +29,11 @@ export const workOf = (entries: readonly Entry[]): number =>
 
 export class LiveRecords {
   readonly plainKeys: PlainKeys;
-  readonly #copy: SpaceCopy;
-  /** Sorted, and disjoint. */
-  #gaps: Gap[] = [];
-  /** The paths inside gaps that were written since the last `refresh`. The listener runs inside the engine, and must not read. */
-  #changed: Path[] = [];
   /** By the prefix of a key: a record that it had lately. Checking that one is cheaper than a scan. */
   readonly #samples = new Map<Path, Path>();
 
   constructor(copy: SpaceCopy) {
-    this.#copy = copy;
     this.plainKeys = new PlainKeys(copy);
-    copy.onChange((path) => this.#noteChange(path));
   }
 
   /** The record may be gone. */
@@ -66,45 +46,6 @@ export class LiveRecords {
     this.#samples.set(key, path);
   }
 
-  #noteChange(path: Path): void {
-    if (this.#gaps.length === 0 || !this.#isInGap(path)) return;
-    this.#changed.push(path);
-    if (this.#changed.length > CHANGES_MAX) this.#forget();
-  }
-
-  #forget(): void {
-    this.#gaps = [];
-    this.#changed = [];
-  }
-
-  /** Returns the index of the first gap that ends after `path`. */
-  #indexAt(path: Path): number {
-    return firstIndex(this.#gaps.length, (index) => this.#gaps[index]!.to > path);
-  }
-
-  #isInGap(path: Path): boolean {
-    const gap = this.#gaps[this.#indexAt(path)];
-    return gap !== undefined && gap.from <= path;
-  }
-
-  /** Call before scanning, if the space may have changed. */
-  refresh(): void {
-    this.plainKeys.refresh();
-    for (let path = this.#changed.pop(); path !== undefined; path = this.#changed.pop()) {
-      const record = this.#copy.storedRecord(path);
-      const isEmpty = record !== null && !hasLiveEntry(record?.entries ?? [], 0);
-      if (isEmpty || !this.#isInGap(path)) continue;
-      const index = this.#indexAt(path);
-      const { from, to } = this.#gaps[index]!;
-      const parts = [
-        { from, to: path },
-        { from: `${path}\0`, to },
-      ];
-      this.#gaps.splice(index, 1, ...parts.filter((part) => part.from < part.to));
-    }
-    if (this.#gaps.length > GAPS_MAX) this.#forget();
-  }
-
   /** Scans forwards. The space must not change meanwhile. */
   *scan(
     host: Pick<Host<unknown>, 'scan'>,
@@ -112,44 +53,18 @@ export class LiveRecords {
     end: Path,
     budget: Budget,
   ): Generator<readonly [Path, readonly Entry[]]> {
-    // The current stretch of tombstones began at `stretchFrom`. `stretchCount` of them are neither in a gap yet nor
-    // charged to the budget.
-    let stretchFrom = start;
-    let stretchCount = 0;
-    for (let at = start; at < end; ) {
-      const gap = this.#gaps[this.#indexAt(at)];
-      const stop = gap !== undefined && gap.from < end ? gap.from : end;
-      for (const record of at < stop ? host.scan(at, stop) : []) {
-        const [path, entries] = record;
-        if (hasLiveEntry(entries, 0)) {
-          budget.spend(stretchCount + workOf(entries));
-          stretchFrom = `${path}\0`;
-          stretchCount = 0;
-          yield record;
-          continue;
-        }
-        stretchCount++;
-        if (stretchCount < GAP_RECORDS_MIN) continue;
-        this.#remember(stretchFrom, `${path}\0`);
-        stretchCount = 0;
-        budget.spendOnce(GAP_RECORDS_MIN);
+    // The tombstones that are neither in a remembered range yet nor charged to the budget.
+    let count = 0;
+    for (const record of host.scan(start, end, false, true)) {
+      if (hasLiveEntry(record[1], 0)) {
+        budget.spend(count + workOf(record[1]));
+        count = 0;
+        yield record;
+      } else if (++count === BLANK_RECORDS_MIN) {
+        count = 0;
+        budget.spendOnce(BLANK_RECORDS_MIN);
       }
-      at = stop === end ? end : gap!.to;
-      // This joins the gaps that a record has split, once that record is deleted too.
-      if (stop !== end && stretchFrom < gap!.from) this.#remember(stretchFrom, at);
     }
-    budget.spend(1 + stretchCount);
-  }
-
-  /** Adds a gap, and merges it with those that it overlaps or touches. */
-  #remember(from: Path, to: Path): void {
-    const gaps = this.#gaps;
-    const first = firstIndex(gaps.length, (index) => gaps[index]!.to >= from);
-    const end = firstIndex(gaps.length, (index) => gaps[index]!.from > to);
-    const merged = {
-      from: first < end && gaps[first]!.from < from ? gaps[first]!.from : from,
-      to: first < end && gaps[end - 1]!.to > to ? gaps[end - 1]!.to : to,
-    };
-    gaps.splice(first, end - first, merged);
+    budget.spend(1 + count);
   }
 }

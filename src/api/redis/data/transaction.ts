@@ -77,9 +77,9 @@ export class Transaction implements Host<void>, Budget, Changes {
     this.live = live;
     this.#stored = {
       entries: (path) => this.#readStored(path),
-      scan: (start, end, reverse) => unhideAll(space.records.scan(start, end, reverse)),
+      scan: (...range) => unhideAll(space.records.scan(...range)),
     };
-    live.refresh();
+    live.plainKeys.refresh();
   }
 
   nowMs(): number {

@@ -7,16 +7,13 @@
  */
 import { type Deadline, deadlineOf, isHiddenBy } from '../../../../crdts/deadlines/deadline.ts';
 import type { Engine } from '../../../../crdts/engine/engine.ts';
-import { isPresent } from '../../../../crdts/handles/host.ts';
-import { hide, unhide } from '../../../../crdts/records/hidden.ts';
+import { isBlank } from '../../../../crdts/handles/host.ts';
+import { hide } from '../../../../crdts/records/hidden.ts';
 import { keyPrefixOf, type Path, SYSTEM } from '../../../../crdts/encoding/path.ts';
 import type { Entry, StoredRecord } from '../../../../crdts/records/record.ts';
 import { isLedgerPath } from '../../../../crdts/stocks/stock-path.ts';
 import type { PendingRemovals } from './pending-removals.ts';
 import { isMarkPath } from '../../../../crdts/deletes/mark-path.ts';
-
-/** What has expired does not count: a deadline can be extended, and a wall clock set back. */
-const isBlank = ([path, entries]: readonly [Path, readonly Entry[]]): boolean => !isPresent(path, unhide(entries), 0);
 
 export class ShownRecords {
   readonly #engine: Engine;

@@ -5,6 +5,7 @@ import { WebSocket } from 'ws';
 import { collection, defineCollection } from '../../../../src/app/collections/index.ts';
 import { IndexManager } from '../../../../src/app/collections/indexes/index-manager.ts';
 import { open as openTab } from '../../../../src/browser/open.ts';
+import { ShownRecords } from '../../../../src/core/replica/data/shown-records.ts';
 import type { Store } from '../../../../src/index.ts';
 import { indexed, indexKeysOf, observedOf, reading } from '../../../support/features/indexes.ts';
 import { fakeLocalStorage } from '../../../support/browser/local-storage.ts';
@@ -62,4 +63,21 @@ test.each([true, false])('a follower checks a unique group, with an index in the
   expect(() => rows.update('b', { seat: 2 })).toThrow('the same hall and seat');
   await Promise.all(writes);
   expect(rows.getBy({ hall: 'A', seat: 1 })?.id).toBe('b');
+});
+
+test('a follower reads deleted rows once on the way to the first key, and sees them return', async () => {
+  const [leader, follower] = await openTabs('blanks');
+  const rows = collection(leader, defineCollection('rows', { text: '' }));
+  const ids = Array.from({ length: 100 }, (_, n) => `r${100 + n}`);
+  await leader.batch(() => ids.map((id) => rows.insert({ id })));
+  await leader.batch(() => ids.slice(0, -1).map((id) => rows.delete(id)));
+  const first = (): string | undefined => [...follower.keys('rows/', { limit: 1 })][0];
+  await until(() => first() === 'rows/r199');
+  const shown = vi.spyOn(ShownRecords.prototype, 'of');
+  expect(first()).toBe('rows/r199');
+  expect(shown.mock.calls.length).toBeLessThan(20);
+  await rows.restore('r150');
+  await until(() => first() === 'rows/r150');
+  await leader.register('rows/r120+').set(1);
+  await until(() => first() === 'rows/r120+');
 });

@@ -127,6 +127,7 @@ describe('listing', () => {
       () => listElements(subject, 'gone', { type: 'set' }),
     ];
     for (const pass of passes) {
+      subject.engine.blanks.forget('');
       const { turns, most } = run<unknown>(pass(), store);
       expect(turns).toBeGreaterThanOrEqual(5_000 / 512);
       expect(most).toBeLessThanOrEqual(512);
