@@ -34,6 +34,8 @@ const childKeysOf = (key: Path, entries: readonly Entry[]): Key[] =>
     parent === undefined ? [] : `${CHILDREN}${id}\0${hashOf(parent)}${key}`,
   );
 
+const isRegister = ({ path }: { readonly path: Path }): boolean => path.endsWith(TYPE_BYTES.register);
+
 export class MarkIndex {
   readonly #store: OrderedStore;
   readonly #read: ReadStored;
@@ -83,14 +85,14 @@ export class MarkIndex {
     return this.mayHave(path) && (!this.isComplete || this.#store.get(MARKED + keyPrefixOf(path)) !== undefined);
   }
 
-  /** Whether a change of this record may change what its key's marks cover. It never throws. */
-  decides(path: Path): boolean {
-    if (!path.endsWith(TYPE_BYTES.register) || !mayBeMarked(path)) return false;
-    if (isMarkPath(path)) return true;
+  /** Whether a `RowChange` of these records may change what their key's marks cover. It never throws. */
+  decides(map: Path, records: readonly { readonly path: Path }[]): boolean {
+    if (isMarkPath(map)) return records.length > 0;
     try {
-      const cover = this.coverAt(path);
+      const cover = this.mayHave(map) && records.some(isRegister) ? this.coverAt(map) : undefined;
       const isIt = ({ reference }: Deletion): boolean =>
-        reference !== undefined && [reference.suffix, ROW_ID].includes(path.slice(cover!.key.length));
+        reference !== undefined &&
+        records.some(({ path }) => [reference.suffix, ROW_ID].includes(path.slice(cover!.key.length)));
       return cover !== undefined && (cover.deletions.some(isIt) || cover.voided.some(isIt));
     } catch (error) {
       if (isCorruptionError(error)) return false;
@@ -98,7 +100,7 @@ export class MarkIndex {
     }
   }
 
-  /** Call after a register has changed. */
+  /** Call after a `RowChange` of fields or a register, with its map and its first record. */
   changed(path: Path, before: readonly Entry[], after: readonly Entry[]): void {
     if (this.#covers.size > 0) this.#covers.delete(keyPrefixOf(path));
     if (!isMarkPath(path)) return;

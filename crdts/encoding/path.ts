@@ -58,6 +58,9 @@ const PATH = 'a path';
 
 const PLAIN = /^[\x02-\x7f]*$/;
 
+/** Whether a name is written in a path as it is. */
+export const isPlainName = (text: string): boolean => PLAIN.test(text);
+
 const textPart = (text: string): Path => {
   if (typeof text !== 'string') throw invalid(`a name of type ${typeof text}`);
   // Fast path for ASCII, which most keys are. The result matches `writeText`: '0' is the text tag.

@@ -51,6 +51,9 @@ export const isRecordKey = (key: Key): boolean => key[0] === 'r';
 /** Whether the key has some dots of a large counter. */
 export const isCounterKey = (key: Key): boolean => key[0] === 'n';
 
+/** Whether the key has a group of the dot index. */
+export const isGroupKey = (key: Key): boolean => key[0] === 'i';
+
 /** Whether the key holds a pending removal (src/core/replica/data/pending-removals.ts). */
 export const isRemovalKey = (key: Key): boolean => key[0] === 'p';
 
@@ -75,9 +78,6 @@ export function mapKeyOf(key: Key): Key | undefined {
   const typeAt = key.indexOf('\0', at + KIND_BYTES) + 1;
   return typeAt > 0 && key[typeAt] === 'm' ? key.slice(0, typeAt + 1) : undefined;
 }
-
-/** Whether the key has a group of the dot index. */
-export const isGroupKey = (key: Key): boolean => key[kindAt(key)] === 'i';
 
 /** Like `pathOfRecordKey`, for a key that may be in a copy. */
 export const pathOfKey = (key: Key): Path => key.slice(kindAt(key) + KIND_BYTES);

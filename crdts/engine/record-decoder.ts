@@ -5,24 +5,15 @@
  * A *row* here is a record as it is stored (key-layout.ts). The row of a *split* counter is its *head*
  * (large-counters.ts).
  */
-import { Reader, refuseUnless } from '../encoding/bytes.ts';
+import { refuseUnless } from '../encoding/bytes.ts';
 import { corruptRecordError, unlessMalformed } from '../errors/corruption.ts';
 import { type Guarded, isHead, type LargeCounters } from './large-counters.ts';
 import type { Path } from '../encoding/path.ts';
-import { type StoredRecord, readStoredRecord } from '../records/record.ts';
+import { decodeStoredRecord, type StoredRecord } from '../records/record.ts';
 import { valueIgnoringSpans } from '../types/counter.ts';
 import { UnsplitCounters } from './unsplit-counters.ts';
 
 const UNGUARDED: Guarded = (read) => read();
-
-/** Returns null if the bytes are not a valid row. */
-export function decodeStoredRecord(bytes: Uint8Array): StoredRecord | null {
-  try {
-    return readStoredRecord(new Reader(bytes));
-  } catch {
-    return null;
-  }
-}
 
 export class RecordDecoder {
   readonly unsplit: UnsplitCounters = new UnsplitCounters();

@@ -26,7 +26,7 @@
  * Sources: Almeida, Shoker, Baquero, *Delta state replicated data types* (2018), §5 (the causal CRDTs); Gonçalves et
  * al., *DottedDB* (2017), for a server-wide clock instead of a context per record.
  */
-import { type Reader, refuseUnless, type Writer } from '../encoding/bytes.ts';
+import { Reader, refuseUnless, type Writer } from '../encoding/bytes.ts';
 import { Clock, type DotSet } from '../causality/clock.ts';
 import { type Actor, type Dot, NUMBERS_END } from '../causality/dot.ts';
 import type { Timestamp } from '../causality/timestamp.ts';
@@ -234,6 +234,15 @@ export function readStoredRecord(reader: Reader): StoredRecord {
     entries = pushed(entries, { actor, n, time, kind, expires, body: reader.blob() });
   }
   return { entries, causalContext };
+}
+
+/** Returns null if the bytes are not a valid row. */
+export function decodeStoredRecord(bytes: Uint8Array): StoredRecord | null {
+  try {
+    return readStoredRecord(new Reader(bytes));
+  } catch {
+    return null;
+  }
 }
 
 /** A record as sent to another replica, with the causal context that it has on the sender. */

@@ -62,9 +62,7 @@ export async function openOn(page: Platform, options: OpenOptions): Promise<Stor
   const token = options.token ?? (await invited(name, join));
   const { config, seal } = await configured({ ...options, token });
   const { storage } = config;
-  const withRole = config.journal ? { ...page, makeRole: (await import('./store/journal.ts')).roleWithJournal } : page;
-  // The browser answers while the database is being read.
-  const hasOlderTab = storage === null && new WorkLock(name).mayHaveOlderTab();
+  const platform = config.journal ? { ...page, makeRole: (await import('./store/journal.ts')).roleWithJournal } : page;
   const user = config.user ?? config.token?.claims.user;
   // This tab's connection options, in the form that tabs of all releases exchange (connection-options.ts). JSON omits a
   // token function, so `renews` says that there is one.
@@ -93,7 +91,6 @@ export async function openOn(page: Platform, options: OpenOptions): Promise<Stor
     { isOpen, connectionOptions, relay, warn = page.warn, ...parts }: Parameters<OpenStore>[1],
   ): Promise<OpenedStore & { home: SpacesHome }> => {
     const { config, seal, renews } = await current(connectionOptions, isOpen);
-    const platform = { ...withRole, keepsOldFingerprint: await hasOlderTab };
     let home!: SpacesHome;
     const opened = await openLocalStore({
       ...parts,
@@ -138,7 +135,7 @@ export async function openOn(page: Platform, options: OpenOptions): Promise<Stor
     opened.space.context.opened();
     return opened.store;
   }
-  const shared = { ...config, name: storedName };
+  const shared = { ...config, name: storedName, hasOlderTab: new WorkLock(name).hasOlderTab() };
   const tabs = new TabCoordinator(shared, openHere, own);
   const { context } = tabs.host;
   const dial = dialOf(
@@ -147,7 +144,7 @@ export async function openOn(page: Platform, options: OpenOptions): Promise<Stor
   );
   tabs.importSpaces = async () => {
     const { PageSpaces } = await import('./spaces/spaces.ts');
-    return () => new PageSpaces({ config, tabs, dial, featuresOf });
+    return () => new PageSpaces({ config: shared, tabs, dial, featuresOf });
   };
   const features = { ...featuresOf(context, dial, storedName, space), spaces: onDemand(tabs.loadSpaces) };
   const backend = new TabStore(shared, tabs, features, name);

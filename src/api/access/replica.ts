@@ -9,7 +9,7 @@ import type { Path } from '../../../crdts/encoding/path.ts';
 import type { Key, OrderedStore } from '../../../crdts/ordered/store.ts';
 import { type StoredRecord, type Entry } from '../../../crdts/records/record.ts';
 import type { RowRecords } from '../../../crdts/rows/row-access.ts';
-import type { WordBudget } from '../../core/schema/index-keys.ts';
+import type { IndexKeeper, WordBudget } from '../../core/schema/index-keys.ts';
 import type { UnclaimedEdit } from '../../../crdts/rows/leftovers.ts';
 
 /** The argument of each method must be a clock of the same store. */
@@ -113,6 +113,3 @@ export interface IndexStorage {
 }
 
 export type IndexKeys = Pick<OrderedStore, 'get' | 'put' | 'delete' | 'range'>;
-
-/** Updates the entries of these rows. It must not write records. */
-export type IndexKeeper = (names: ReadonlySet<string>) => void;

@@ -28,7 +28,6 @@ import type { IndexedSpace } from '../access/contract.ts';
 /** What every space needs. */
 export interface Platform extends Required<Pick<ReplicaOptions, 'hash' | 'randomBytes' | 'makeRole'>> {
   readonly isUnread?: ReplicaOptions['isUnread'];
-  readonly keepsOldFingerprint?: ReplicaOptions['keepsOldFingerprint'];
   /** Members only: creates the feature for one space, if their rules name collections. */
   readonly indexes?: ((space: IndexedSpace) => IndexesFeature) | undefined;
   /** Null if tracing is off. */

@@ -6,9 +6,10 @@
  * Invariant: the mirror shows the complete state of the store after some durable commit.
  */
 import type { Clock } from '../../../crdts/causality/clock.ts';
-import { decodeStoredRecord, Engine } from '../../../crdts/engine/engine.ts';
+import { Engine } from '../../../crdts/engine/engine.ts';
+import { refuseUnless } from '../../../crdts/encoding/bytes.ts';
 import { hasCode } from '../../../crdts/errors/error.ts';
-import { isRecordKey, isRemovalKey, KEYS_END, pathOfRecordKey, RECORD_KEYS } from '../../../crdts/engine/key-layout.ts';
+import { KEYS_END, RECORD_KEYS } from '../../../crdts/engine/key-layout.ts';
 import { isBlank } from '../../../crdts/handles/host.ts';
 import { BlankRanges } from '../../../crdts/records/blank-ranges.ts';
 import { Lists } from '../../../crdts/lists/list-counts.ts';
@@ -24,21 +25,18 @@ import {
   type DatabaseOptions,
   isCleared,
 } from '../../platform/storage/indexeddb/indexeddb-frames.ts';
-import { LoadedStore } from '../../platform/storage/indexeddb/loaded-store.ts';
-import { type Frame, type Marks, RollingLog } from '../../platform/storage/indexeddb/rolling-log.ts';
+import { type Frame, isPackedFrame, type Marks, RollingLog } from '../../platform/storage/indexeddb/rolling-log.ts';
 import { soon } from '../../platform/system/timers.ts';
 import { IndexSets } from '../../core/replica/data/index-sets.ts';
 import { PendingRemovals } from '../../core/replica/data/pending-removals.ts';
 import { ClockBases } from '../../core/sync/clocks/clock-bases.ts';
-import type { KeyHook } from '../../api/store/space/context.ts';
 import type { Watched } from '../../api/store/space/watches.ts';
 import { savedIdentity } from '../../core/cluster/identity.ts';
 import type { Prefixes } from '../../core/cluster/prefixes.ts';
 import { pathsOf } from '../../core/replica/leaves/holding.ts';
+import { TrackingStore } from './tracking-store.ts';
 import { isMarkPath } from '../../../crdts/deletes/mark-path.ts';
 
-/** Beyond this many, changed paths are not tracked individually, and watches recheck everything. */
-const CHANGED_MAX = 10_000;
 /**
  * Beyond this many, changed keys are folded into the compressed blocks in memory (loaded-store.ts). Deleted keys would
  * otherwise add up forever.
@@ -85,12 +83,12 @@ export class Mirror {
   }
 
   has(key: Key): boolean {
-    return this.#memory.get(key) !== undefined;
+    return this.#memory.seen.get(key) !== undefined;
   }
 
   /** For reading only. A new engine is created after each change. */
   get engine(): Engine {
-    return (this.#engine ??= new Engine(this.#memory));
+    return (this.#engine ??= new Engine(this.#memory.seen));
   }
 
   /** For reading only. */
@@ -132,15 +130,16 @@ export class Mirror {
 
   /** Returns a snapshot of the current contents. Later changes do not affect it. */
   snapshot(): Snapshot {
-    return new MemorySnapshot(this.#memory.range('', '\u0100'), new Map(), () => {});
+    return new MemorySnapshot(this.#memory.seen.range('', '\u0100'), new Map(), () => {});
   }
 
   /**
    * Applies frames from the leader, in order. Returns false if a read is in progress, an earlier frame is missing, or a
-   * frame has a newer format. Then call `catchUp`.
+   * frame has another format. Then call `catchUp`.
    */
   take(frames: readonly Pick<Frame, 'number' | 'bytes'>[]): boolean {
     if (this.#reading !== undefined || (frames[0]?.number ?? 0) > this.#log.next) return false;
+    if (!frames.every(({ bytes }) => this.#hasLayoutOf(bytes))) return false;
     try {
       for (const { number, bytes } of frames) if (number === this.#log.next) this.#load(number, bytes);
     } catch (error) {
@@ -151,8 +150,14 @@ export class Mirror {
     return true;
   }
 
+  /** The frame that migrates the store moves every record, so the mirror must then be loaded again. */
+  #hasLayoutOf(frame: Uint8Array): boolean {
+    return isPackedFrame(frame) === this.#log.isPacked;
+  }
+
   #load(number: number, bytes: Uint8Array): void {
-    this.#memory.changing?.('');
+    refuseUnless(this.#hasLayoutOf(bytes), 'the layout of a frame');
+    this.#memory.seen.changing?.('');
     this.#log.load(number, bytes, this.#memory);
   }
 
@@ -194,6 +199,7 @@ export class Mirror {
     const [memory, log] = [new TrackingStore(this.lists, this.#blanks), new RollingLog()];
     await log.loadAll((take) => this.#database.read(0, take, memory.loadSegments), memory);
     memory.changed = null;
+    if (log.isPacked) memory.usePacks();
     [this.#memory, this.#log] = [memory, log];
   }
 
@@ -249,7 +255,7 @@ export class Mirror {
   #withoutEvicted(changed: readonly Path[]): readonly Path[] {
     if (this.interests === null) return changed;
     const held = pathsOf(this.interests);
-    const isThere = (path: Path): boolean => this.#memory.get(RECORD_KEYS + path) !== undefined;
+    const isThere = (path: Path): boolean => this.#memory.seen.get(RECORD_KEYS + path) !== undefined;
     return changed.filter((path) => held.some((prefix) => path.startsWith(prefix)) || isThere(path));
   }
 
@@ -278,49 +284,3 @@ export const watchedIn = (mirror: Mirror): Watched => ({
   walk: (remaining, limit) => mirror.engine.walk(remaining, limit),
   expired: (nowMs, limit, afterMs) => mirror.engine.expired(nowMs, limit, afterMs),
 });
-
-/** Tracks which records have changed. The log also repeats unchanged entries, so `put` ignores a value that is already stored. */
-class TrackingStore extends LoadedStore implements KeyHook {
-  declare changing: KeyHook['changing'];
-  changed: Set<Path> | null = new Set();
-  /** True if the pending removals have changed. */
-  haveRemovalsChanged = false;
-  readonly #lists: Lists;
-  readonly #blanks: BlankRanges;
-
-  constructor(lists: Lists, blanks: BlankRanges) {
-    super();
-    this.#lists = lists;
-    this.#blanks = blanks;
-  }
-
-  override put(key: Key, value: Uint8Array): void {
-    const before = this.get(key);
-    if (before !== undefined && isEqual(before, value)) return;
-    this.changing?.(key, value);
-    super.put(key, value);
-    this.#note(key, before, value);
-  }
-
-  override delete(key: Key): void {
-    const before = this.get(key);
-    if (before === undefined) return;
-    this.changing?.(key);
-    super.delete(key);
-    this.#note(key, before);
-  }
-
-  #note(key: Key, ...versions: readonly (Uint8Array | undefined)[]): void {
-    if (isRemovalKey(key)) this.haveRemovalsChanged = true;
-    if (!isRecordKey(key)) return;
-    const path = pathOfRecordKey(key);
-    if (!this.#lists.isEmpty) this.#lists.changed(path, ...versions.map(entriesOf));
-    this.#blanks.forget(path);
-    this.changed?.add(path);
-    if (this.changed !== null && this.changed.size > CHANGED_MAX) this.changed = null;
-  }
-}
-
-const entriesOf = (row: Uint8Array | undefined): readonly Entry[] => (row && decodeStoredRecord(row)?.entries) ?? [];
-
-const isEqual = (a: Uint8Array, b: Uint8Array): boolean => a.length === b.length && a.every((byte, i) => byte === b[i]);

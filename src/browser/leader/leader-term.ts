@@ -32,6 +32,8 @@ import { storeClosed } from '../../platform/storage/refusals.ts';
 import { unlessStalled } from '../../platform/storage/stall.ts';
 
 export interface TabConfig extends Config {
+  /** As of when the page opened the store. See `WorkLock.hasOlderTab`. */
+  readonly hasOlderTab: Promise<boolean | undefined>;
   /** Set for a space of `store.space`. */
   readonly parent?: ParentStore;
 }
@@ -129,6 +131,7 @@ export async function openTerm(parts: TermParts): Promise<Term> {
       parent,
       durability,
       storeId: parts.storeId,
+      hasOlderTab: config.hasOlderTab,
       retrying: (error) => {
         if (parts.isOver() || parts.failure()) throw storeClosed();
         opening.send({ type: 'comes', leader, stall: failureStatusOf(undefined, error) });

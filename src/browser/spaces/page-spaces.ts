@@ -7,6 +7,7 @@
  * A tab asks the store's leader to load a space, and then follows it like a store. When the leader changes, the tab asks
  * the next one. Its reads and writes go on meanwhile.
  */
+import type { TabConfig } from '../leader/leader-term.ts';
 import type { HearsayError } from '../../../crdts/errors/error.ts';
 import { shareDial } from '../../api/store/device/shared-dial.ts';
 import { SpaceHandle } from '../../api/store/features/space-handle.ts';
@@ -17,7 +18,6 @@ import { checkSpaceName } from '../../core/cluster/space-name.ts';
 import { storeClosed } from '../../platform/storage/refusals.ts';
 import { checkWait } from '../../platform/system/checks.ts';
 import type { WaitOptions } from '../../platform/system/waiters.ts';
-import type { Config } from '../../runtime/options/options.ts';
 import type { ReturnPass } from '../leader/file-returns.ts';
 import { guardViews } from '../storage/erase.ts';
 import { type FeaturesOf, type SpacesHome, type SpacesOfTab, USES_SPACES_KEY } from './spaces-of-tab.ts';
@@ -41,7 +41,7 @@ type Answer = { readonly value: unknown } | { readonly error: SerializedError };
 export interface PageSpacesParts {
   readonly dial: LeafDial;
   readonly featuresOf: FeaturesOf;
-  readonly config: Config;
+  readonly config: TabConfig;
   readonly tabs: TabCoordinator;
 }
 

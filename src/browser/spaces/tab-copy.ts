@@ -10,7 +10,6 @@ import type { SpaceContext } from '../../api/store/space/context.ts';
 import { SpaceApi } from '../../api/store/space/space-api.ts';
 import { spaceClosed } from '../../core/cluster/space-name.ts';
 import type { StoreId } from '../../platform/storage/indexeddb/indexeddb-frames.ts';
-import type { Config } from '../../runtime/options/options.ts';
 import type { OpenStore, TabConfig } from '../leader/leader-term.ts';
 import type { LedStore } from '../leader/leading.ts';
 import * as seal from '../sign-in/seal.ts';
@@ -21,7 +20,7 @@ import { SpaceElection } from './space-election.ts';
 
 export interface TabCopyParts {
   /** That of the store, with its current user. */
-  readonly config: Config;
+  readonly config: TabConfig;
   /** That of the store too. */
   readonly storeId: StoreId | undefined;
   /** Creates this tab's files and agreement for the space. */

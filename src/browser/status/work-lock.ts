@@ -53,10 +53,10 @@ export class WorkLock {
     );
   }
 
-  /** Resolves with true if a tab of 0.6.0 or earlier has the store open, or if the browser cannot tell. */
-  async mayHaveOlderTab(): Promise<boolean> {
+  /** Resolves with true if a tab of 0.6.0 or earlier has the store open, and with undefined if the browser cannot tell. Call it before this tab asks for a lock. */
+  async hasOlderTab(): Promise<boolean | undefined> {
     const locks = await this.#query();
-    if (locks === undefined) return true;
+    if (locks === undefined) return undefined;
     const all = [...(locks.held ?? []), ...(locks.pending ?? [])];
     const newer = new Set(all.filter((lock) => this.#reportsOf(lock)[0]?.[3]).map(({ clientId }) => clientId));
     // The oldest releases have only the leader's lock, or wait for it.

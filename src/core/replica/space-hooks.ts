@@ -2,9 +2,8 @@
  * The interface through which a replica runs as one copy of a named space. src/core/spaces/space-replica.ts implements it,
  * and the replica's creator passes it in, so a program that opens no space does not load that code.
  */
+import type { RowChange } from '../../../crdts/records/records.ts';
 import type { Engine } from '../../../crdts/engine/engine.ts';
-import type { Path } from '../../../crdts/encoding/path.ts';
-import type { StoredRecord } from '../../../crdts/records/record.ts';
 import type { Identity, IdentityOptions } from '../cluster/identity.ts';
 import type { Requests } from '../quorum/requests.ts';
 import type { Core, Now } from '../sync/core.ts';
@@ -50,7 +49,7 @@ export interface SpaceParts {
 
 export interface SpaceHooks {
   /** A record has changed. */
-  changed(path: Path, before: StoredRecord, after: StoredRecord): void;
+  changed(row: RowChange): void;
   /** A link was accepted, after the peer's hello. */
   linkAccepted(link: Link): void;
   /** The peer's clock and GC watermarks are known. */

@@ -73,3 +73,11 @@ export function unpackEntries(bytes: string): IndexEntry[] {
   }
   return entries;
 }
+
+/** What the manager of a set does for the replica. */
+export interface IndexKeeper {
+  /** Updates the entries of these rows. New rows have none yet. It must not write records. */
+  index(names: Iterable<string>, areNew: boolean): void;
+  /** Whether entries depend on the field with this suffix. */
+  reads(suffix: string): boolean;
+}

@@ -6,7 +6,8 @@ import { endOfName, type Path } from '../../../crdts/encoding/path.ts';
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { Edit } from '../../../crdts/records/records.ts';
 import { EDITED_SUFFIX, type StockEdit } from '../../../crdts/rows/row-layout.ts';
-import { turnOn } from '../../../crdts/types/toggle.ts';
+import { FieldWrite } from '../../../crdts/rows/row-edits.ts';
+import { NO_BYTES } from '../../../crdts/records/record.ts';
 import { existsAt, isMarkedAt, isPurgedAt, isRestorableAt, type RecordSource } from './row-records.ts';
 
 /**
@@ -33,7 +34,7 @@ export function rowExists(collection: string, id: string, reservation?: 'trash' 
 }
 
 /** Every update of a row sets `~edited`. If the update meets a delete, that flag proves that its values are leftovers. */
-export const editedFlagOf = (map: Path): Edit => turnOn(map + EDITED_SUFFIX, 0);
+export const editedFlagOf = (map: Path): Edit => new FieldWrite(map, EDITED_SUFFIX, NO_BYTES);
 
 /**
  * Adds that flag to the edits of an update, for each row that they change. A move may give positions to other rows too.
@@ -44,6 +45,9 @@ export const editedFlagOf = (map: Path): Edit => turnOn(map + EDITED_SUFFIX, 0);
  */
 export function editsOfUpdate(map: Path, edits: readonly Edit[], stocks: readonly StockEdit[] = []): Edit[] {
   const maps = new Set(stocks.some(({ op }) => op === 'add') ? [map] : []);
-  for (const { path } of edits) maps.add(path.slice(0, endOfName(path, 0) + 1));
-  return edits.concat(Array.from(maps, editedFlagOf));
+  for (const edit of edits)
+    maps.add(edit instanceof FieldWrite ? edit.map : edit.path.slice(0, endOfName(edit.path, 0) + 1));
+  const all = [...edits];
+  for (const each of maps) all.push(editedFlagOf(each));
+  return all;
 }

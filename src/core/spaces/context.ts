@@ -18,7 +18,7 @@ export class Context {
   readonly limits: SpacesLimits;
   readonly slotCount: number;
   /** For reading. Write through `put` and `delete`. */
-  readonly store: Pick<OrderedStore, 'get' | 'range' | 'rowAccess'>;
+  readonly store: Pick<OrderedStore, 'get' | 'range'>;
   readonly effects: SpacesEffect[] = [];
   /** Event counters since the start. */
   readonly counts: Record<string, number> = {};

@@ -3,14 +3,18 @@
  *
  * Any replica can cause a commit of the shared store. The buffer keeps this copy's unfinished batch out of that commit.
  * It also lets a copy fail alone, because its half-applied writes can be dropped.
+ *
+ * If the shared store packs its rows (crdts/packed/packed-store.ts), the copy packs them itself, above the buffer. A row
+ * is then encoded once, and is one entry from there to the disk.
  */
-import type { RowAccess } from '../../../crdts/rows/row-access.ts';
+import { overlaid, TOMBSTONE, visible } from '../../../crdts/ordered/overlay.ts';
 import { SortedMap } from '../../../crdts/ordered/sorted-map.ts';
 import { checkKey, type Key, type OrderedStore, type RangeOptions } from '../../../crdts/ordered/store.ts';
+import { PackedStore } from '../../../crdts/packed/packed-store.ts';
+import type { RowAccess } from '../../../crdts/rows/row-access.ts';
 import { endOf } from './keys.ts';
 
 type Entry = readonly [Key, Uint8Array];
-type Reading = Pick<OrderedStore, 'get' | 'range' | 'rowAccess'>;
 
 /** Yields the entries of a copy without their prefix. */
 export function* rangeUnder<Value>(
@@ -25,83 +29,95 @@ export function* rangeUnder<Value>(
 }
 
 export class CopyStore implements OrderedStore {
-  pendingBytes = 0;
   /** Null until the copy is first stored. */
   prefix: Key | null;
+  readonly isCopying: boolean;
   readonly rowAccess: RowAccess | undefined;
-  readonly #shared: Reading;
-  /** Null marks a deleted key. */
-  #buffer = new SortedMap<Uint8Array | null>();
+  readonly #shared: OrderedStore;
+  readonly #packed: PackedStore | undefined;
+  /** The entries as callers see them. */
+  readonly #seen: OrderedStore;
+  #buffer = new SortedMap<Uint8Array>();
+  #bufferBytes = 0;
 
-  constructor(shared: Reading, prefix: Key | null) {
+  constructor(shared: OrderedStore, prefix: Key | null) {
+    const buffered: OrderedStore = {
+      get: (key) => this.#get(key),
+      range: (start, end, options) => this.#range(start, end, options),
+      put: (key, value) => this.#put(key, value),
+      delete: (key) => (this.prefix === null ? this.#buffer.delete(key) : this.#put(key, TOMBSTONE)),
+    };
     this.#shared = shared;
     this.prefix = prefix;
-    this.rowAccess = shared.rowAccess && this.#rowsIn(shared.rowAccess);
+    this.#packed = shared.rowAccess && new PackedStore(buffered);
+    this.#seen = this.#packed ?? buffered;
+    this.isCopying = this.#packed !== undefined;
+    this.rowAccess = this.#packed?.rowAccess;
   }
 
-  /** The buffer holds bytes, so whole rows can be read only while it is empty. */
-  #rowsIn(rows: RowAccess): RowAccess {
-    const isFlushed = (): boolean => this.prefix !== null && this.#buffer.size === 0;
-    return {
-      get: (map, willWrite) => (isFlushed() ? rows.get(this.prefix! + map, willWrite) : undefined),
-      put: () => false,
-      range: (start, end, options) =>
-        isFlushed() ? rangeUnder(rows, this.prefix!, start, end, options) : this.range(start, end, options),
-    };
+  get pendingBytes(): number {
+    return this.#bufferBytes + (this.#packed?.heldBytes ?? 0);
   }
 
   get(key: Key): Uint8Array | undefined {
-    const buffered = this.#buffer.get(key);
-    if (buffered !== undefined) return buffered ?? undefined;
-    return this.prefix === null ? undefined : this.#shared.get(this.prefix + key);
+    return this.#seen.get(key);
+  }
+
+  range(start: Key, end: Key, options?: RangeOptions): Iterable<Entry> {
+    return this.#seen.range(start, end, options);
   }
 
   put(key: Key, value: Uint8Array): void {
     checkKey(key);
-    this.pendingBytes += key.length + value.length;
-    this.#buffer.put(key, value);
+    this.#seen.put(key, value);
   }
 
   delete(key: Key): void {
-    this.pendingBytes += key.length;
-    if (this.prefix === null) this.#buffer.delete(key);
-    else this.#buffer.put(key, null);
+    this.#seen.delete(key);
   }
 
-  *range(start: Key, end: Key, { reverse = false, limit = Infinity }: RangeOptions = {}): Generator<Entry, void> {
-    let left = limit;
-    if (left <= 0) return;
-    for (const [key, value] of this.#merged(start, end, reverse, limit + this.#buffer.size)) {
-      if (value === null) continue;
-      yield [key, value];
-      if (--left === 0) return;
-    }
+  /** The shared store, with entries in the form that the buffer has. */
+  #below(): OrderedStore {
+    return this.#shared.rowAccess?.packs() ?? this.#shared;
   }
 
-  *#merged(start: Key, end: Key, reverse: boolean, limit: number): Generator<readonly [Key, Uint8Array | null], void> {
-    const buffered = this.#buffer.range(start, end, { reverse });
-    const options = Number.isFinite(limit) ? { reverse, limit } : { reverse };
-    let next = buffered.next().value;
-    for (const entry of this.prefix === null ? [] : rangeUnder(this.#shared, this.prefix, start, end, options)) {
-      for (; next !== undefined && (reverse ? next[0] > entry[0] : next[0] < entry[0]); next = buffered.next().value)
-        yield next;
-      if (next?.[0] !== entry[0]) yield entry;
-    }
-    for (; next !== undefined; next = buffered.next().value) yield next;
+  #get(key: Key): Uint8Array | undefined {
+    const value = this.#buffer.get(key) ?? (this.prefix === null ? undefined : this.#below().get(this.prefix + key));
+    return value === TOMBSTONE ? undefined : value;
   }
 
-  /** Moves the buffer to the shared store. The prefix must be set. */
-  flush(to: Pick<OrderedStore, 'put' | 'delete'>): void {
+  #range(start: Key, end: Key, { reverse = false, limit = Infinity }: RangeOptions = {}): Iterable<Entry> {
+    const options = Number.isFinite(limit) ? { reverse, limit: limit + this.#buffer.size } : { reverse };
+    const stored = this.prefix === null ? [] : rangeUnder(this.#below(), this.prefix, start, end, options);
+    return visible(overlaid(this.#buffer.range(start, end, { reverse }), stored, reverse), limit);
+  }
+
+  #put(key: Key, value: Uint8Array): void {
+    this.#bufferBytes += key.length + value.length;
+    this.#buffer.put(key, value);
+  }
+
+  /** Moves the buffer to the shared store, and returns whether it had anything. The prefix must be set. */
+  flush(): boolean {
+    this.#packed?.closeBatch();
+    if (this.#buffer.size === 0) return false;
+    const below = this.#below();
     for (const [key, value] of this.#buffer.range('', '\u0100')) {
-      if (value === null) to.delete(this.prefix + key);
-      else to.put(this.prefix + key, value);
+      if (value === TOMBSTONE) below.delete(this.prefix + key);
+      else below.put(this.prefix + key, value);
     }
-    this.discard();
+    this.#clear();
+    return true;
   }
 
   /** Drops the buffered writes. */
   discard(): void {
+    this.#packed?.forget();
+    this.#clear();
+  }
+
+  #clear(): void {
     if (this.#buffer.size > 0) this.#buffer = new SortedMap();
-    this.pendingBytes = 0;
+    this.#bufferBytes = 0;
   }
 }

@@ -86,7 +86,7 @@ export class Copy {
     this.row = row;
     this.lastUsedMs = context.now.monoMs;
     const slot = (this.slot = lists.of(name));
-    this.#store = new CopyStore(context.store, row === undefined ? null : prefixOfCopy(row.copy));
+    this.#store = new CopyStore(context.options.store, row === undefined ? null : prefixOfCopy(row.copy));
     this.running = context.options.load({
       name,
       store: this.#store,
@@ -148,7 +148,7 @@ export class Copy {
         run: actor === null ? '' : run,
       };
       this.#store.prefix = prefixOfCopy(copy);
-      this.#store.flush(context);
+      if (this.#store.flush()) context.isDirty = true;
       if (isChanged || row.actor !== before.actor || row.workMs !== before.workMs)
         directory.put((this.row = row), before, this.slot.number);
       if (isChanged) this.#changed();

@@ -8,10 +8,10 @@
  *
  * A leaf has ordinary links, and keeps its ordinary timers.
  */
+import type { RowChange } from '../../../crdts/records/records.ts';
 import { Writer } from '../../../crdts/encoding/bytes.ts';
-import type { Path } from '../../../crdts/encoding/path.ts';
 import type { Key } from '../../../crdts/ordered/store.ts';
-import { expiryOf, type StoredRecord, TOMBSTONE } from '../../../crdts/records/record.ts';
+import { expiryOf, TOMBSTONE } from '../../../crdts/records/record.ts';
 import type { Peer } from '../replica/links/peer.ts';
 import { causalContextToCome } from '../replica/members/seen.ts';
 import type { SpaceHooks, SpaceParts } from '../replica/space-hooks.ts';
@@ -89,11 +89,13 @@ export class SpaceUpkeep implements SpaceHooks {
     return false;
   }
 
-  changed(path: Path, before: StoredRecord, { entries }: StoredRecord): void {
-    this.files?.changed(path, before);
+  changed({ records }: RowChange): void {
     this.#isChanged = true;
-    this.#hasTombstones ||= entries.some(({ kind }) => kind === TOMBSTONE);
-    this.#expiresMs = Math.min(this.#expiresMs, expiryOf(entries) || NEVER);
+    for (const { path, before, after } of records) {
+      this.files?.changed(path, before);
+      this.#hasTombstones ||= after.entries.some(({ kind }) => kind === TOMBSTONE);
+      this.#expiresMs = Math.min(this.#expiresMs, expiryOf(after.entries) || NEVER);
+    }
   }
 
   // ---------------------------------------------------------------- channels

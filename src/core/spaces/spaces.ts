@@ -395,7 +395,7 @@ export class Spaces {
 
   /** Returns the stored keys of a copy, for reading in this turn without loading it. */
   storeOf({ copy }: Row): OrderedStore {
-    return new CopyStore(this.#parts.context.store, prefixOfCopy(copy));
+    return new CopyStore(this.#parts.context.options.store, prefixOfCopy(copy));
   }
 
   // ---------------------------------------------------------------- leaving

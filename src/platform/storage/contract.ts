@@ -64,6 +64,8 @@ export interface Storage extends OrderedStore {
   readonly stall?: Stall | undefined;
   /** Internal: present if the storage outlasts a full disk. A member's spaces share it, and only its owner has `stall`. */
   readonly room?: Room | undefined;
+  /** Internal: true while a tab of 0.6.0 must be able to read the store (indexeddb/layout.ts). */
+  readonly hasOlderFormat?: boolean;
   /** Resolves when any operation finds corruption, or finds that the data was removed. */
   readonly damage?: Promise<HearsayError>;
   /**

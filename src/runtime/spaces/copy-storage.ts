@@ -5,7 +5,7 @@
  * src/core/spaces/contract.ts describes the `CopyParts` that each copy gets from it.
  */
 import type { HearsayError } from '../../../crdts/errors/error.ts';
-import type { RowAccess } from '../../../crdts/rows/row-access.ts';
+import { guardedRows, type RowAccess } from '../../../crdts/rows/row-access.ts';
 import type { Key, RangeOptions } from '../../../crdts/ordered/store.ts';
 import type { CopyParts, CopySummary } from '../../core/spaces/contract.ts';
 import { CopyStore } from '../../core/spaces/copy-store.ts';
@@ -17,6 +17,7 @@ import type { Driver } from './driver.ts';
 
 export class CopyStorage implements Storage {
   readonly keepsCommits = true;
+  readonly isCopying: boolean;
   readonly rowAccess: RowAccess | undefined;
   readonly #driver: Driver;
   readonly #parts: CopyParts;
@@ -33,11 +34,14 @@ export class CopyStorage implements Storage {
     this.#driver = driver;
     this.#parts = parts;
     this.#summary = summary;
-    this.rowAccess = parts.store.rowAccess && {
-      get: (map, willWrite) => this.#readable().rowAccess!.get(map, willWrite),
-      put: () => false,
-      range: (start, end, options) => this.#readable().rowAccess!.range(start, end, options),
-    };
+    this.isCopying = parts.store.isCopying === true;
+    this.rowAccess =
+      parts.store.rowAccess &&
+      guardedRows(
+        parts.store.rowAccess,
+        () => this.#readable(),
+        () => this.#writing(),
+      );
     sharePendingWrites(this, driver.storage);
   }
 
@@ -68,8 +72,13 @@ export class CopyStorage implements Storage {
   }
 
   put(key: Key, value: Uint8Array): void {
-    if (this.#failure !== undefined) throw this.#failure;
+    this.#writing();
     this.#parts.store.put(key, value);
+    this.#count(this.#parts.store.pendingBytes);
+  }
+
+  #writing(): void {
+    if (this.#failure !== undefined) throw this.#failure;
     this.#count(this.#parts.store.pendingBytes);
   }
 

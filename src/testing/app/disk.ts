@@ -8,7 +8,8 @@ import type { Key } from '../../../crdts/ordered/store.ts';
 import type { Storage } from '../../platform/storage/contract.ts';
 import { memoryStorage } from '../../platform/storage/memory.ts';
 import { packedSnapshot } from '../../platform/storage/packed/packed-snapshot.ts';
-import { PackedStore } from '../../platform/storage/packed/packed-store.ts';
+import { guardedRows } from '../../../crdts/rows/row-access.ts';
+import { PackedStore } from '../../../crdts/packed/packed-store.ts';
 import { storageClosed } from '../../platform/storage/refusals.ts';
 import type { Process } from './scheduler.ts';
 
@@ -98,11 +99,7 @@ export class Disk {
       get pendingBytes() {
         return memory.pendingBytes + packed.heldBytes;
       },
-      rowAccess: {
-        get: (map, willWrite) => readable().rowAccess.get(map, willWrite),
-        range: (start, end, options) => readable().rowAccess.range(start, end, options),
-        put: (map, suffix, record) => writable().rowAccess.put(map, suffix, record),
-      },
+      rowAccess: guardedRows(packed.rowAccess, readable, writable),
       get: (key) => readable().get(key),
       range: (start, end, options) => readable().range(start, end, options),
       put: (key, value) => writable().put(key, value),

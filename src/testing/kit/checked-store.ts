@@ -5,13 +5,13 @@
  */
 import { MemoryStore } from '../../../crdts/ordered/memory.ts';
 import type { Key, RangeOptions } from '../../../crdts/ordered/store.ts';
-import { isGroupKey, mapKeyOf } from '../../../crdts/engine/key-layout.ts';
-import { PackedStore } from '../../platform/storage/packed/packed-store.ts';
+import { mapKeyOf } from '../../../crdts/engine/key-layout.ts';
+import { PackedStore } from '../../../crdts/packed/packed-store.ts';
 
 type Entry = readonly [Key, Uint8Array];
 
 /** The layout passes all other keys through. */
-const isPacked = (key: Key): boolean => isGroupKey(key) || mapKeyOf(key) !== undefined;
+const isPacked = (key: Key): boolean => mapKeyOf(key) !== undefined;
 
 export class CheckedStore extends MemoryStore {
   readonly #packed = new PackedStore(new MemoryStore());

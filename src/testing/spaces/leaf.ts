@@ -37,7 +37,7 @@ export class Leaf {
       slot: { quorums: () => this.#quorums, isVerified: () => false },
       holders: () => [],
       actor: null,
-      commit: () => store.flush(machine.disk),
+      commit: () => void store.flush(),
       demand: () => {},
       fail: () => {},
     };

@@ -9,7 +9,7 @@ import { setRegister } from '../../../crdts/types/register.ts';
 test('an observer that writes during a write fails an assert', () => {
   const [outer, inner] = [typed(keyPrefix('a'), 'register'), typed(keyPrefix('b'), 'register')];
   const engine: Engine = new Engine(new StrictStore(), {
-    changed: (path) => void (path === outer && engine.apply(setRegister(inner, 2, 0), 2)),
+    changed: ({ map }) => void (map === outer && engine.apply(setRegister(inner, 2, 0), 2)),
   });
   engine.begin('a'.repeat(8) as Actor);
   expect(() => engine.apply(setRegister(outer, 1, 0), 1)).toThrow('Assertion failed: a dot is used once.');

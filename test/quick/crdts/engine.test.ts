@@ -394,8 +394,10 @@ describe('engines that push, sync and restart', { timeout: LONG_MS }, () => {
   test('[engine] notify the observer once of each record change and each growth of the clock', () => {
     const told: string[] = [];
     const engine = new Engine(new StrictStore(), {
-      changed: (path, before, after) =>
-        told.push(`${PATHS.indexOf(path)}: ${before.entries.length} → ${after.entries.length}`),
+      changed: ({ records }) =>
+        records.forEach(({ path, before, after }) =>
+          told.push(`${PATHS.indexOf(path)}: ${before.entries.length} → ${after.entries.length}`),
+        ),
       learned: (actor, from, to) => told.push(`${ACTORS.indexOf(actor)}: ${from}–${to}`),
       completed: (news) => news.forEach((actor, from, to) => told.push(`${ACTORS.indexOf(actor)}: ${from}–${to}`)),
     });

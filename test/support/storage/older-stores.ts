@@ -4,7 +4,7 @@ import { basename, join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import { buildLmdb, KEYS_END } from '../../../src/platform/storage/lmdb/data-file.ts';
 import { openLmdb } from '../../../src/platform/storage/lmdb/lmdb.ts';
-import type { Entry } from '../../../src/platform/storage/wal/overlay.ts';
+import type { Entry } from '../../../crdts/ordered/overlay.ts';
 import { FIXTURES } from '../releases/release.ts';
 import { temporaryDir } from '../stores.ts';
 import { putFormat } from './format.ts';

@@ -7,7 +7,7 @@ import { MemoryStore } from '../../../crdts/ordered/memory.ts';
 import { storageFull } from '../../../src/platform/storage/storage-errors.ts';
 import type { LogFiles } from '../../../src/platform/storage/wal/log-files.ts';
 import type { CheckpointPosition } from '../../../src/platform/storage/wal/log-frames.ts';
-import { type Entry, TOMBSTONE } from '../../../src/platform/storage/wal/overlay.ts';
+import { type Entry, TOMBSTONE } from '../../../crdts/ordered/overlay.ts';
 import type { Tree, TreeSnapshot } from '../../../src/platform/storage/wal/tree.ts';
 import type { Random } from '../../../src/testing/kit/random.ts';
 

@@ -482,14 +482,14 @@ export function failureStatusOf(failure: HearsayError | undefined, stall?: Hears
 }
 
 function replicaOptionsOf({ config, storage, platform, founding, space, grant }: SpaceParts): ReplicaOptions {
-  const { hash, randomBytes, makeRole, isUnread, keepsOldFingerprint } = platform;
+  const { hash, randomBytes, makeRole, isUnread } = platform;
   const { name, isNameGiven, role, interests, cluster, pace, detector, journal } = config;
   return {
     store: storage,
     hash,
     makeRole,
     isUnread,
-    keepsOldFingerprint,
+    keepsOldFingerprint: storage.hasOlderFormat,
     random: Math.random,
     randomBytes,
     now: now(),

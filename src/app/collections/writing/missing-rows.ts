@@ -25,14 +25,13 @@ const isInTrash = (table: Table, id: string): boolean => {
   return deletions.length > 0 && deletions.every(isRestorable);
 };
 
-/** Returns the records that an update is compared with. A deleted row shows in them as it would after a restore. */
-export const recordsToEdit = (table: Table, id: string): ReadableRecords =>
-  !table.exists(id) && isInTrash(table, id) ? new CoveredRecords(table.hub.source, true) : table.hub.source;
+/** Returns what an update of a row that does not exist is compared with. A deleted row shows as it would after a restore. */
+export const hiddenRecords = (table: Table, id: string): ReadableRecords =>
+  isInTrash(table, id) ? new CoveredRecords(table.hub.source, true) : table.hub.source;
 
 /** A plain edit leaves the values that a delete hides, so a restore would show them as a conflict. The returned ones replace them. */
 export function replacingHidden(table: Table, id: string, edits: Edit[]): Edit[] {
-  if (table.exists(id)) return edits;
-  const records = recordsToEdit(table, id);
+  const records = hiddenRecords(table, id);
   return edits.map((edit) => {
     const hidden = typeOf(edit.path) === 'counter' ? [] : ofKind(records.entries(edit.path), 'live');
     if (hidden.length === 0) return edit;
@@ -59,9 +58,9 @@ export function checkHasArrived(table: Table, id: string): void {
     throw noRow(table.definition, id, ' on this device. It may not have arrived yet');
 }
 
-/** Throws `NotFound`. */
+/** Call for a row that does not exist. Throws `NotFound`. */
 export function checkIsEditable(table: Table, id: string): void {
-  if (table.exists(id) || isInTrash(table, id)) return;
+  if (isInTrash(table, id)) return;
   checkHasArrived(table, id);
   throw noRow(table.definition, id);
 }

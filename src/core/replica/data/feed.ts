@@ -292,7 +292,7 @@ export class Feed {
 
   #pathsChangedBy(dots: readonly HeldDot[]): Path[] {
     const paths = new Set(dots.map(({ path }) => path).filter((path) => path >= this.#start && path < this.#end));
-    const keys = new Set([...paths].filter((path) => this.#source.marks.decides(path)).map(keyPrefixOf));
+    const keys = new Set([...paths].filter((path) => this.#source.marks.decides(path, [{ path }])).map(keyPrefixOf));
     for (const key of keys) for (const [path] of this.#source.records(key, endOfPrefix(key))) paths.add(path);
     return [...paths].filter((path) => !isMarkPath(path));
   }

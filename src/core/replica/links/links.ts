@@ -4,10 +4,11 @@
  * A member may have thousands of links to leaves. Most of them are parked (parking.ts), and only the others are
  * *awake*. Work that is done per event must loop over `awake` or `members`, never over `all`.
  */
+import type { RowChange } from '../../../../crdts/records/records.ts';
 import type { Clock } from '../../../../crdts/causality/clock.ts';
 import type { Actor } from '../../../../crdts/causality/dot.ts';
 import type { Path } from '../../../../crdts/encoding/path.ts';
-import type { StoredRecord, SentRecord } from '../../../../crdts/records/record.ts';
+import type { SentRecord } from '../../../../crdts/records/record.ts';
 import type { LinkId } from '../../protocol/terms.ts';
 import type { Core, Now } from '../../sync/core.ts';
 import type { Link } from '../../sync/link.ts';
@@ -135,9 +136,11 @@ export class Links {
     }
   }
 
-  changed(path: Path, before: StoredRecord, after: StoredRecord): void {
-    this.parking?.changed(path, before, after, this.source);
-    for (const { sender } of this.awake) sender.changed(path, before, after);
+  changed({ records }: RowChange): void {
+    for (const { path, before, after } of records) {
+      this.parking?.changed(path, before, after, this.source);
+      for (const { sender } of this.awake) sender.changed(path, before, after);
+    }
   }
 
   /** Queues a push of a local write. `changed` has already woken the links that hold it. */

@@ -35,7 +35,8 @@ import {
   without,
   writeStoredRecord,
 } from '../../../../crdts/records/record.ts';
-import { dotOfKey, keyOfDot } from '../../../../crdts/records/records.ts';
+import { dotOfKey, keyOfDot, type RecordChange } from '../../../../crdts/records/records.ts';
+import type { FieldWrite } from '../../../../crdts/rows/row-edits.ts';
 import type { Key } from '../../../../crdts/ordered/store.ts';
 import { endOfKeys } from '../../../../crdts/ordered/stored-map.ts';
 import type { Timestamp } from '../../../../crdts/causality/timestamp.ts';
@@ -146,15 +147,22 @@ export class History {
     return dot;
   }
 
-  /** Adds a row like `Engine.addRow`. A new row replaces no event, so there is nothing to keep. */
-  addRow(...values: Parameters<Core['engine']['addRow']>): void {
+  /** Like `apply`, for `Engine.writeFields`. */
+  writeFields(writes: readonly FieldWrite[], nextTime: () => Timestamp): readonly RecordChange[] {
     this.runs.noteWriter();
-    this.#core.engine.addRow(...values);
+    const records = this.#core.engine.writeFields(writes, nextTime);
     this.#saveStart();
+    for (const { path, before, after } of records) {
+      if (before.entries.length === 0) continue;
+      const { actor, n, body } = after.entries[0]!;
+      this.overwrites.add({ actor, n }, before.entries);
+      this.#keep(path, before.entries, { keep: [], body }, { actor, n });
+    }
+    return records;
   }
 
   /** Stores what the event `by` has replaced. `before` has the entries that the edit saw in the record. */
-  #keep(path: Path, before: readonly Entry[], { keep, body }: Decision, by: Dot): void {
+  #keep(path: Path, before: readonly Entry[], { keep, body }: Pick<Decision, 'keep' | 'body'>, by: Dot): void {
     const unsent = before.filter((entry) => this.#isUnsent(entry));
     const replaced = without(before, keep);
     // The confirmed state (confirmed.ts) needs the replaced entries too. It does not get the unsent pending ones yet,

@@ -6,7 +6,7 @@ import { copyOf } from '../../../../crdts/encoding/bytes.ts';
 import { KEYS_END } from '../../../../crdts/engine/key-layout.ts';
 import { firstIndex } from '../../../../crdts/ordered/search.ts';
 import type { Key } from '../../../../crdts/ordered/store.ts';
-import { type Entry, overlaid, TOMBSTONE } from '../wal/overlay.ts';
+import { type Entry, overlaid, TOMBSTONE } from '../../../../crdts/ordered/overlay.ts';
 import { type Block, blocksOf } from './block.ts';
 import { PlainBlock } from './plain-block.ts';
 import { encodeSegments, inKeyOrder, Segment, SEGMENT_BYTES_MAX } from './segment.ts';

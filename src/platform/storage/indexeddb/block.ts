@@ -13,7 +13,7 @@
 import { Writer } from '../../../../crdts/encoding/bytes.ts';
 import type { Key } from '../../../../crdts/ordered/store.ts';
 import { compress } from '../../../core/protocol/compression.ts';
-import type { Entry } from '../wal/overlay.ts';
+import type { Entry } from '../../../../crdts/ordered/overlay.ts';
 import { evenGroups } from './even-groups.ts';
 import { isRecordKey } from '../../../../crdts/engine/key-layout.ts';
 

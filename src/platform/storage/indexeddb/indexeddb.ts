@@ -17,10 +17,14 @@
  * everything that the previous writer wrote, and is the only writer from then on (indexeddb-frames.ts).
  */
 import { HearsayError } from '../../../../crdts/errors/error.ts';
-import type { Key, RangeOptions } from '../../../../crdts/ordered/store.ts';
+import type { Key, OrderedStore, RangeOptions } from '../../../../crdts/ordered/store.ts';
+import { PackedStore } from '../../../../crdts/packed/packed-store.ts';
+import { guardedRows, type RowAccess } from '../../../../crdts/rows/row-access.ts';
 import type { Snapshot, Storage } from '../contract.ts';
 import { BlockPass, type LogSizes } from './block-pass.ts';
 import { type StoreId, Database, type DatabaseOptions } from './indexeddb-frames.ts';
+import { inOlderLayout, packRows, writingThrough } from './layout.ts';
+import { packedSnapshot } from '../packed/packed-snapshot.ts';
 import { LoadedStore } from './loaded-store.ts';
 import { MemorySnapshot } from '../memory.ts';
 import { type Frame, type Marks, RollingLog } from './rolling-log.ts';
@@ -30,6 +34,8 @@ import { WritePauses } from './write-pauses.ts';
 export interface IndexedDbOptions extends Omit<DatabaseOptions, 'lost'> {
   /** Called with frames once they are durable, before their commits resolve. */
   readonly written?: ((frames: readonly Frame[]) => void) | undefined;
+  /** Resolves with whether a tab of 0.6.0 or earlier is open (layout.ts), or with undefined if that is unknown. By default, none is. */
+  readonly hasOlderTab?: Promise<boolean | undefined> | undefined;
 }
 
 /** Writes that are not durable yet. */
@@ -59,8 +65,10 @@ export async function openIndexedDb(options: IndexedDbOptions): Promise<IndexedD
   try {
     await database.takeOver();
     return await database.again(async () => {
-      const [memory, log] = [new LoadedStore(), new RollingLog()];
-      await log.loadAll((take) => database.read(0, take, memory.loadSegments), memory);
+      let [memory, log] = await load(database);
+      // Any tab that had opened the store would have written to it.
+      const isKept = log.isPacked || (options.hasOlderTab && ((await options.hasOlderTab) ?? log.next > 1));
+      if (!isKept && !(await migrate(database, memory, log))) [memory, log] = await load(database);
       return new IndexedDbStorage(database, memory, log, corruption, options);
     });
   } catch (error) {
@@ -69,14 +77,40 @@ export async function openIndexedDb(options: IndexedDbOptions): Promise<IndexedD
   }
 }
 
+async function load(database: Database): Promise<[LoadedStore, RollingLog]> {
+  const [memory, log] = [new LoadedStore(), new RollingLog()];
+  await log.loadAll((take) => database.read(0, take, memory.loadSegments), memory);
+  return [memory, log];
+}
+
+/** Returns false if there is no room. The database is then unchanged, but `memory` and `log` are not. */
+async function migrate(database: Database, memory: LoadedStore, log: RollingLog): Promise<boolean> {
+  const before = packRows(memory);
+  log.isPacked = true;
+  try {
+    // Without rows, both layouts read alike, so the next commit may store the version.
+    if (before.size > 0) await database.append([log.append(before, memory)]);
+    return true;
+  } catch (error) {
+    if (database.failureOf(error).code === 'StorageFull') return false;
+    throw error;
+  }
+}
+
 export class IndexedDbStorage implements Storage {
   readonly kind = 'indexeddb';
   readonly damage: Promise<HearsayError>;
   readonly stall: Stall;
+  readonly isCopying: boolean;
+  readonly rowAccess: RowAccess | undefined;
+  readonly hasOlderFormat: boolean;
   /** Called before each commit, to set marks that are stored with it. */
   committing: (marks: Marks) => void = () => {};
   readonly #database: Database;
   readonly #memory: LoadedStore;
+  readonly #packed: PackedStore | undefined;
+  /** The entries as callers see them. */
+  readonly #seen: OrderedStore;
   readonly #log: RollingLog;
   readonly #pass: BlockPass;
   /** A commit that is stalled may need the room that a pass frees. */
@@ -103,6 +137,18 @@ export class IndexedDbStorage implements Storage {
     this.#database = database;
     this.#memory = memory;
     this.#log = log;
+    const entries = writingThrough(memory, (key, value) => this.#set(key, value));
+    this.#packed = log.isPacked ? new PackedStore(entries) : undefined;
+    this.#seen = this.#packed ?? inOlderLayout(entries);
+    this.isCopying = log.isPacked;
+    this.hasOlderFormat = !log.isPacked;
+    this.rowAccess =
+      this.#packed &&
+      guardedRows(
+        this.#packed.rowAccess,
+        () => this.#refuseClosed(),
+        () => this.#refuseWrites(),
+      );
     this.damage = corruption;
     this.stall = new Stall(database.giveUp);
     this.#written = written;
@@ -135,37 +181,36 @@ export class IndexedDbStorage implements Storage {
   }
 
   get pendingBytes(): number {
-    return this.#closed.reduce((sum, { bytes }) => sum + bytes, this.#open.bytes);
+    return this.#closed.reduce((sum, { bytes }) => sum + bytes, this.#open.bytes + (this.#packed?.heldBytes ?? 0));
   }
 
   get(key: Key): Uint8Array | undefined {
     this.#refuseClosed();
-    return this.#memory.get(key);
+    return this.#seen.get(key);
   }
 
   range(start: Key, end: Key, options?: RangeOptions): Iterable<readonly [Key, Uint8Array]> {
     this.#refuseClosed();
-    return this.#memory.range(start, end, options);
+    return this.#seen.range(start, end, options);
   }
 
   put(key: Key, value: Uint8Array): void {
     this.#refuseWrites();
-    const before = this.#memory.get(key);
-    this.#memory.put(key, value);
-    this.#note(key, before, value.length);
+    this.#seen.put(key, value);
   }
 
   delete(key: Key): void {
     this.#refuseWrites();
-    const before = this.#memory.get(key);
-    if (before === undefined) return;
-    this.#memory.delete(key);
-    this.#note(key, before, 0);
+    this.#seen.delete(key);
   }
 
-  #note(key: Key, before: Uint8Array | undefined, bytes: number): void {
+  #set(key: Key, value: Uint8Array | undefined): void {
+    const before = this.#memory.get(key);
+    if (value !== undefined) this.#memory.put(key, value);
+    else if (before !== undefined) this.#memory.delete(key);
+    else return;
     if (!this.#open.before.has(key)) this.#open.before.set(key, before);
-    this.#open.bytes += key.length + bytes;
+    this.#open.bytes += key.length + (value?.length ?? 0);
     this.#pauses.written();
   }
 
@@ -190,6 +235,7 @@ export class IndexedDbStorage implements Storage {
   }
 
   #commit(): Promise<void> {
+    this.#packed?.closeBatch();
     if (this.#open.before.size === 0 && !this.#log.needsFrame) return this.#last;
     this.committing(this.marks);
     const batch = this.#open;
@@ -250,12 +296,14 @@ export class IndexedDbStorage implements Storage {
   abandon(error: HearsayError): void {
     this.#failure ??= error;
     this.stall.giveUp();
+    this.#packed?.closeBatch();
     this.#takeBack(this.#open);
     this.#open = newBatch();
   }
 
   #takeBack(batch: Batch): void {
     if (this.#failure?.code === 'StorageLocked') return void this.#handedOn.push(batch);
+    this.#packed?.forget();
     for (const [key, value] of batch.before) {
       if (value === undefined) this.#memory.delete(key);
       else this.#memory.put(key, value);
@@ -271,7 +319,7 @@ export class IndexedDbStorage implements Storage {
       this.#snapshots.delete(closed),
     );
     this.#snapshots.add(snapshot);
-    return snapshot;
+    return this.#packed ? packedSnapshot(snapshot) : snapshot;
   }
 
   close(): Promise<void> {

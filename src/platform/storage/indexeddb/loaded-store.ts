@@ -9,14 +9,14 @@
  * Invariant: the blocks hold only durable values.
  * Known limit: a range passes over deleted entries one by one until they are folded.
  *
- * A *tombstone* here is only the placeholder of a deleted key among the changes (src/platform/storage/wal/overlay.ts).
+ * A *tombstone* here is only the placeholder of a deleted key among the changes (crdts/ordered/overlay.ts).
  * rolling-log.ts defines *frames*.
  */
 import { copyOf } from '../../../../crdts/encoding/bytes.ts';
 import { KEYS_END } from '../../../../crdts/engine/key-layout.ts';
 import { MemoryStore } from '../../../../crdts/ordered/memory.ts';
 import type { Key, OrderedStore, RangeOptions } from '../../../../crdts/ordered/store.ts';
-import { type Entry, overlaid, TOMBSTONE, visible } from '../wal/overlay.ts';
+import { type Entry, overlaid, TOMBSTONE, visible } from '../../../../crdts/ordered/overlay.ts';
 import { sizeOfEntry } from './block.ts';
 import { BlockTable } from './block-table.ts';
 import type { Segment } from './segment.ts';

@@ -6,7 +6,7 @@ import { byteStringAt, Reader } from '../../../../crdts/encoding/bytes.ts';
 import { firstIndex } from '../../../../crdts/ordered/search.ts';
 import { KEY_BYTES_MAX, type Key } from '../../../../crdts/ordered/store.ts';
 import { decompress } from '../../../core/protocol/compression.ts';
-import type { Entry } from '../wal/overlay.ts';
+import type { Entry } from '../../../../crdts/ordered/overlay.ts';
 import { type Block, headBytesOf, sharedLength } from './block.ts';
 
 /** Fewer make a search faster, and decoding slower. */

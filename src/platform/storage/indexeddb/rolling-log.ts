@@ -23,8 +23,6 @@
 import { copyOf, Reader, refuseUnless, Writer } from '../../../../crdts/encoding/bytes.ts';
 import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { KEY_BYTES_MAX, type Key, type OrderedStore } from '../../../../crdts/ordered/store.ts';
-import { FINGERPRINT_KEY } from '../../../../crdts/engine/key-layout.ts';
-import { versionOf } from '../../../core/repair/fingerprint.ts';
 import type { LoadedStore } from './loaded-store.ts';
 
 export interface Frame {
@@ -36,10 +34,10 @@ export interface Frame {
 
 /** Frames of version 1 have the same bytes. They were written before a store had split a large counter. */
 const VERSION = 2;
-/** The version of frames once the store may have blocks. */
-const BLOCKS_VERSION = 3;
-/** Added to either once the fingerprint has version 2, which 0.6.0 would take for corruption. The bytes are the same. */
-const REHASHED = 2;
+/** Added to the version once the store may have blocks. */
+const WITH_BLOCKS = 1;
+/** Added to the version once the store is packed (layout.ts). */
+const PACKED = 2;
 
 /** Smaller logs are not compacted, because they load quickly anyway. */
 const LOG_BYTES_MIN = 256 * 1024;
@@ -50,6 +48,8 @@ const PASS_RATIO = 2;
 
 /** In the place of a pass's next key, once the log is incomplete without the blocks. Their loss is then detected. */
 const NEEDS_BLOCKS = 'b';
+
+export const isPackedFrame = (frame: Uint8Array): boolean => frame[0]! >= VERSION + PACKED;
 
 /** Calls `take` with each frame of a log, oldest first. */
 export type FrameSource = (take: (number: number, bytes: Uint8Array) => void) => Promise<void>;
@@ -91,6 +91,8 @@ export class Marks {
 
 export class RollingLog {
   readonly marks = new Marks();
+  /** Whether the entries have the packed layout (layout.ts), as of the last frame loaded and for the next. */
+  isPacked = false;
   /** The size of each frame, starting at `#from`. */
   readonly #sizes: number[] = [];
   #from = 1;
@@ -157,8 +159,7 @@ export class RollingLog {
       this.#pass = { since: number, next: '' };
     if (this.#pass !== null) this.#goOn(this.#pass, entries, store);
     const head = new Writer();
-    const isRehashed = versionOf(store.get(FINGERPRINT_KEY)) > 1;
-    head.varint((this.#usesBlocks ? BLOCKS_VERSION : VERSION) + (isRehashed ? REHASHED : 0));
+    head.varint(VERSION + (this.#usesBlocks ? WITH_BLOCKS : 0) + (this.isPacked ? PACKED : 0));
     head.varint(this.#from);
     head.varint(this.#pass?.since ?? 0);
     head.byteStringBlob(this.#pass?.next ?? (this.#needsBlocks ? NEEDS_BLOCKS : ''));
@@ -226,10 +227,11 @@ export class RollingLog {
     refuseUnless(number === this.next, `frame ${this.next} of the log is missing`);
     const reader = new Reader(bytes);
     const version = reader.varint();
-    if (version > BLOCKS_VERSION + REHASHED)
+    if (version > VERSION + WITH_BLOCKS + PACKED)
       throw new HearsayError('FormatTooNew', 'A newer version of this app has written the store. Reload the page.');
     refuseUnless(version > 0, 'the version of the log');
-    this.#usesBlocks = version === BLOCKS_VERSION || version === BLOCKS_VERSION + REHASHED;
+    this.isPacked = isPackedFrame(bytes);
+    this.#usesBlocks = version - (this.isPacked ? PACKED : 0) === VERSION + WITH_BLOCKS;
     this.#needed = reader.varint();
     const [since, next] = [reader.varint(), reader.byteStringBlob()];
     this.#pass = since === 0 ? null : { since, next };

@@ -9,7 +9,7 @@ import { syncFile } from '../fsync.ts';
 import { CorruptStorage } from '../integrity/corrupt-storage.ts';
 import { commitFailure, corruptPageError, storageFailed } from '../storage-errors.ts';
 import { LogFilesOfDirectory } from '../wal/log-files.ts';
-import type { Entry } from '../wal/overlay.ts';
+import type { Entry } from '../../../../crdts/ordered/overlay.ts';
 import { snapshotOf } from '../wal/read-only-view.ts';
 import { checkpointPositionOf, recover } from '../wal/recovery.ts';
 import { DATA_FILE, prepareDirectory } from './directory.ts';

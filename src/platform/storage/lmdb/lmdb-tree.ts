@@ -21,7 +21,7 @@ import { decodePosition, encodePosition, type CheckpointPosition } from '../wal/
 import { KeptFile } from './kept-file.ts';
 import { FORMAT_KEY, LOG_KEY } from '../integrity/lmdb-file.ts';
 import { SPACES_FORMAT } from '../packed/formats.ts';
-import { type Entry, TOMBSTONE } from '../wal/overlay.ts';
+import { type Entry, TOMBSTONE } from '../../../../crdts/ordered/overlay.ts';
 import { type NodeBuffer, writeKey } from '../wal/packed-entries.ts';
 import { type Keys, PageLookahead } from '../integrity/checked-reads.ts';
 import { inSlices, isSound, checkInSteps, type SteppedCheck } from '../integrity/soundness.ts';

@@ -21,9 +21,9 @@ import { buildLmdb, inCommits, KEYS_END, readStored, refuseOtherCopy, TURN_MS } 
 import { DATA_FILE } from '../lmdb/directory.ts';
 import { RECORDS } from '../lmdb/format.ts';
 import { type Rewritten, rewrite } from '../lmdb/rewrite.ts';
-import { PackedStore } from '../packed/packed-store.ts';
+import { PackedStore } from '../../../../crdts/packed/packed-store.ts';
 import { corruptPageError } from '../storage-errors.ts';
-import type { Entry } from '../wal/overlay.ts';
+import type { Entry } from '../../../../crdts/ordered/overlay.ts';
 
 /**
  * The caller holds the lock of `dir`, and has closed the store. Throws `StorageFull` with the fact `bytesNeeded`,

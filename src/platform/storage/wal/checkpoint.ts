@@ -13,7 +13,7 @@
  */
 import { Turns } from '../../system/turns.ts';
 import type { CheckpointPosition } from './log-frames.ts';
-import { type Entry, overlaid } from './overlay.ts';
+import { type Entry, overlaid } from '../../../../crdts/ordered/overlay.ts';
 import type { Pending } from './pending.ts';
 import type { Tree } from './tree.ts';
 

@@ -4,7 +4,7 @@
  */
 import type { Key, OrderedStore, RangeOptions } from '../../../../crdts/ordered/store.ts';
 import type { Snapshot } from '../contract.ts';
-import { type Entry, overlaid, TOMBSTONE, visible } from './overlay.ts';
+import { type Entry, overlaid, TOMBSTONE, visible } from '../../../../crdts/ordered/overlay.ts';
 import { Pending } from './pending.ts';
 import type { TreeSnapshot } from './tree.ts';
 

@@ -11,7 +11,7 @@
  */
 import type { Key } from '../../../../crdts/ordered/store.ts';
 import { hashOfKeyIn } from './key-hash.ts';
-import { TOMBSTONE } from './overlay.ts';
+import { TOMBSTONE } from '../../../../crdts/ordered/overlay.ts';
 
 const HEAD_BYTES = 6;
 const ROOM_BYTES_MIN = 4_096;

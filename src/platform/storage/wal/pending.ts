@@ -15,7 +15,7 @@ import { copyOf } from '../../../../crdts/encoding/bytes.ts';
 import type { Key, RangeOptions } from '../../../../crdts/ordered/store.ts';
 import { hashOfKey } from './key-hash.ts';
 import { KeyOrder, type NumberedKeys } from './key-order.ts';
-import { type Entry, TOMBSTONE } from './overlay.ts';
+import { type Entry, TOMBSTONE } from '../../../../crdts/ordered/overlay.ts';
 import { PackedEntries } from './packed-entries.ts';
 
 const KEYS_END: Key = '\u0100';

@@ -21,7 +21,7 @@ import { packedSnapshot } from '../packed/packed-snapshot.ts';
 import { SnapshotWithLog } from './layers.ts';
 import { readLogged } from './log-frames.ts';
 import type { LogFiles } from './log-files.ts';
-import type { Entry } from './overlay.ts';
+import type { Entry } from '../../../../crdts/ordered/overlay.ts';
 import { Pending } from './pending.ts';
 import { storageClosed, storageReadOnly } from '../refusals.ts';
 import { corruptLogError, logMissing } from '../storage-errors.ts';
@@ -72,6 +72,7 @@ export class ReadOnlyView implements Storage {
       ? {
           get: (map) => this.#current().rowAccess!.get(map),
           put: () => false,
+          packs: () => this.#current().rowAccess!.packs(),
           range: (start, end, options) => this.#current().rowAccess!.range(start, end, options),
         }
       : undefined;

@@ -9,11 +9,11 @@ import type { HearsayError } from '../../../../crdts/errors/error.ts';
 import type { OrderedStore } from '../../../../crdts/ordered/store.ts';
 import type { Snapshot } from '../contract.ts';
 import type { CheckpointPosition } from './log-frames.ts';
-import type { Entry } from './overlay.ts';
+import type { Entry } from '../../../../crdts/ordered/overlay.ts';
 
 export interface Tree extends Pick<OrderedStore, 'get' | 'range'> {
   /**
-   * True if the entries have the layout of ../packed/packed-store.ts, as in every store that is open for writing. The
+   * True if the entries have the layout of ../../../../crdts/packed/packed-store.ts, as in every store that is open for writing. The
    * tree itself stores them as it gets them.
    */
   readonly isPacked: boolean;

@@ -5,6 +5,7 @@
  * the fractional keys of their pieces. The segments are in the object store `owner`.
  */
 import { Engine } from '../../../../crdts/engine/engine.ts';
+import { PackedStore } from '../../../../crdts/packed/packed-store.ts';
 import { RollingLog } from '../../../platform/storage/indexeddb/rolling-log.ts';
 import { LoadedStore } from '../../../platform/storage/indexeddb/loaded-store.ts';
 import { Segment } from '../../../platform/storage/indexeddb/segment.ts';
@@ -28,7 +29,7 @@ export class StoredLog {
       this.#memory.loadSegments(Array.from(this.#joined('owner', 0), (each) => new Segment(...each)));
     }
     for (const [number, bytes] of frames) this.#log.load((this.#last = number), bytes, this.#memory);
-    return new Engine(this.#memory);
+    return new Engine(this.#log.isPacked ? new PackedStore(this.#memory) : this.#memory);
   }
 
   /** Yields the frames or segments after number `last`. */

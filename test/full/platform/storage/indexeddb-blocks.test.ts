@@ -76,8 +76,8 @@ test('a store gets blocks only once it is large, and its log is then short', asy
   const name = newName();
   const storage = await openIndexedDb({ name });
   for (const [keyCount, version] of [
-    [100, 2],
-    [300, 3],
+    [100, 4],
+    [300, 5],
   ] as const) {
     await fill(storage, version, keyCount);
     await storage.compact();
@@ -200,7 +200,7 @@ test('a connection that stays open delays neither the conversion nor a write', a
   await (await openIndexedDb({ name })).close();
   const hung = await answered(indexedDB.open(`hearsay: ${name}`));
   const storage = await converted(name);
-  expect(await versionOf(name)).toBe(3);
+  expect(await versionOf(name)).toBe(5);
   hung.close();
   await (await reopened(name, storage)).close();
 });
@@ -217,7 +217,7 @@ test('older releases are locked out before the first segment, and a split counte
   await storage.compact();
   storage.put('n', Uint8Array.of(1));
   await storage.commit();
-  expect([...versions, await versionOf(name)]).toEqual([3, 3]);
+  expect([...versions, await versionOf(name)]).toEqual([5, 5]);
   await storage.close();
 });
 
@@ -227,10 +227,10 @@ test('a changed mark delays the conversion only until its commit', async () => {
   await fill(storage, 1);
   storage.marks.set('tab', 1);
   await storage.compact();
-  expect(await versionOf(name)).toBe(2);
+  expect(await versionOf(name)).toBe(4);
   await storage.commit();
   await storage.compact();
-  expect(await versionOf(name)).toBe(3);
+  expect(await versionOf(name)).toBe(5);
   await storage.close();
 });
 
@@ -252,7 +252,7 @@ test('a conversion does not start without room for the blocks', async () => {
   vi.spyOn(Database.prototype, 'freeBytes').mockResolvedValue(600_000);
   await fill(storage, 1);
   await storage.compact();
-  expect(await versionOf(name)).toBe(2);
+  expect(await versionOf(name)).toBe(4);
   await storage.close();
 });
 
@@ -309,6 +309,8 @@ test('mirrors follow through a conversion and later passes, with or without broa
   const name = newName();
   const [near, far] = [new Mirror({ name }, () => {}), new Mirror({ name }, () => {})];
   const storage = await openIndexedDb({ name, written: (frames) => near.take(frames) });
+  await fill(storage, 0, 1);
+  await near.catchUp();
   for (const [i, keyCount] of [10, 300, 3, 200].entries()) {
     storage.delete(`z${250 + i}`);
     await fill(storage, i, keyCount);
@@ -325,11 +327,13 @@ test('a mirror folds many changes into its own blocks', async () => {
   const mirror = new Mirror({ name }, () => {});
   await mirror.catchUp();
   const storage = await openIndexedDb({ name, written: (frames) => mirror.take(frames) });
+  await fill(storage, 0, 1);
+  await mirror.catchUp();
   for (let i = 0; i < 21_000; i++) storage.put(`y${i}`, new Uint8Array(20).fill(i));
   await storage.commit();
   // The leader's pass has the same folds, and also writes them.
   await storage.compact();
-  expect(mirror.engine.store).toHaveProperty('changeCount', 0);
+  expect(mirror.engine.store.rowAccess!.packs()).toHaveProperty('changeCount', 0);
   expect(contentsOf(mirror.engine.store)).toEqual(contentsOf(storage));
   mirror.close();
   await storage.close();

@@ -20,7 +20,7 @@ import { LmdbFile } from '../../../../src/platform/storage/integrity/lmdb-file.t
 import { openLmdb } from '../../../../src/platform/storage/lmdb/lmdb.ts';
 import { lockDirectory } from '../../../../src/platform/storage/lmdb/lock.ts';
 import { spaceDirectory } from '../../../../src/platform/storage/lmdb/space-directories.ts';
-import type { Entry } from '../../../../src/platform/storage/wal/overlay.ts';
+import type { Entry } from '../../../../crdts/ordered/overlay.ts';
 import { compileChild } from '../../../support/processes/compile-child.ts';
 import { findingsInDir } from '../../../support/storage/findings.ts';
 import { formatOf } from '../../../support/storage/format.ts';

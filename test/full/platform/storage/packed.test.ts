@@ -14,9 +14,9 @@ import { rowsOrGaps } from '../../../../src/core/inspect/readable.ts';
 import { compact, openReadOnly, type Store } from '../../../../src/index.ts';
 import { CorruptStorage } from '../../../../src/platform/storage/integrity/corrupt-storage.ts';
 import { openLmdb } from '../../../../src/platform/storage/lmdb/lmdb.ts';
-import { longGroup, shortGroup } from '../../../../src/platform/storage/packed/dot-group.ts';
-import { decodePack } from '../../../../src/platform/storage/packed/pack.ts';
-import { PackedStore } from '../../../../src/platform/storage/packed/packed-store.ts';
+import { type StoredRecord, TOMBSTONE } from '../../../../crdts/records/record.ts';
+import { bytesOf, decodePack } from '../../../../crdts/packed/pack.ts';
+import { PackedStore } from '../../../../crdts/packed/packed-store.ts';
 import { Random } from '../../../../src/testing/kit/random.ts';
 import { runs, SEED } from '../../../support/effort.ts';
 import { findingsInDir } from '../../../support/storage/findings.ts';
@@ -69,21 +69,37 @@ describe('the packed layout', () => {
     }
   });
 
-  test('returns any group of the dot index unchanged, and decodes any bytes', () => {
-    const path = fc.array(fc.constantFrom(0, 1, 0xff), { maxLength: 12 });
-    const dots = fc.array(fc.tuple(fc.nat(16), path), { maxLength: 17 });
-    const group = dots.map((all) => Uint8Array.from(all.flatMap(([slot, bytes]) => [slot, bytes.length, ...bytes])));
-    const tagged = fc.tuple(fc.constantFrom(0x50, 0x6f, 0xfe, 0xff), fc.array(fc.nat(4), { maxLength: 30 }));
+  test('returns any record unchanged, and decodes any bytes', () => {
+    const small = fc.array(fc.nat(4), { maxLength: 30 });
+    const number = fc.oneof(fc.nat(3), fc.maxSafeNat());
+    const entry = fc.record({
+      actor: fc.constantFrom('a'.repeat(8), 'b'.repeat(8)),
+      n: number,
+      time: number,
+      kind: fc.constantFrom('live', TOMBSTONE, 'omitted'),
+      expires: fc.constantFrom(0, 0, 0, 9),
+      body: fc.uint8Array({ maxLength: 3 }),
+    });
+    const record = fc.record({
+      entries: fc.array(entry, { minLength: 1, maxLength: 2 }),
+      causalContext: fc.option(number),
+    });
+    const value = fc.oneof(
+      record.map((each) => bytesOf(each as StoredRecord)),
+      small.map((bytes) => Uint8Array.from(bytes)),
+    );
     fc.assert(
       fc.property(
-        fc.oneof(
-          group,
-          fc.uint8Array(),
-          tagged.map(([tag, rest]) => Uint8Array.of(tag, ...rest)),
-        ),
-        (bytes) => {
-          expect([...longGroup(shortGroup(bytes).slice())]).toEqual([...bytes]);
-          expect(() => [longGroup(bytes), decodePack(bytes)]).not.toThrow();
+        fc.array(value, { maxLength: 9 }),
+        fc.constantFrom(0x50, 0x53, 0x6c, 0x6f),
+        small,
+        (values, tag, rest) => {
+          const below = new MemoryStore();
+          const packed = new PackedStore(below);
+          values.forEach((bytes, at) => packed.put(`${MAPS[0]}0${at}\0r`, bytes));
+          packed.closeBatch();
+          expect(listed(new PackedStore(below)).map(([, bytes]) => bytes)).toEqual(values.map(toByteString));
+          expect(() => decodePack(Uint8Array.of(tag, ...rest))).not.toThrow();
         },
       ),
       { seed: SEED, numRuns: runs(500) },
@@ -145,15 +161,15 @@ describe('the packed layout', () => {
     await file.close();
   });
 
-  test('looks up a new row once in a batch that visits it several times', () => {
+  test('looks up a new row once in a batch that checks it before it writes it', () => {
     const below = new MemoryStore();
     const get = vi.spyOn(below, 'get');
     const packed = new PackedStore(below);
     const keys = MAPS.map((map) => `${map}0x\0r`);
     for (const key of keys) expect(packed.get(key)).toBeUndefined();
     for (const key of keys) packed.put(key, Uint8Array.of(1));
-    for (const key of keys) expect(packed.get(key)).toEqual(Uint8Array.of(1));
     expect(get).toHaveBeenCalledTimes(MAPS.length);
+    for (const key of keys) expect(packed.get(key)).toEqual(Uint8Array.of(1));
   });
 
   test('a checkpoint of ascending rows fills most of each page', async () => {

@@ -6,23 +6,29 @@ import { type Edit, Engine, PATHS_END } from '../../../../crdts/engine/engine.ts
 import { MemoryStore } from '../../../../crdts/ordered/memory.ts';
 import type { StoredRecord } from '../../../../crdts/records/record.ts';
 import { editOf, editsOfInsert } from '../../../../crdts/rows/row-layout.ts';
-import { rowEditsAt } from '../../../../crdts/rows/row-edits.ts';
+import type { RowChange } from '../../../../crdts/records/records.ts';
+import { receivedRowAt } from '../../../../crdts/rows/received-rows.ts';
+import { fieldWritesAt } from '../../../../crdts/rows/row-edits.ts';
 import type { OrderedStore } from '../../../../crdts/ordered/store.ts';
 import { defaultTime } from '../../../../crdts/causality/timestamp.ts';
 import { setRegister } from '../../../../crdts/types/register.ts';
 import { collection, defineCollection } from '../../../../src/app/collections/index.ts';
 import { intentOf } from '../../../../src/browser/forwarded-writes/intent.ts';
-import { bytesOf, decodePack } from '../../../../src/platform/storage/packed/pack.ts';
-import { PackedStore } from '../../../../src/platform/storage/packed/packed-store.ts';
+import { bytesOf, decodePack } from '../../../../crdts/packed/pack.ts';
+import { PackedStore } from '../../../../crdts/packed/packed-store.ts';
+import { editedFlagOf } from '../../../../src/core/schema/row-changes.ts';
+import { StoredSet } from '../../../../src/app/collections/indexes/stored-set.ts';
 import { Random } from '../../../../src/testing/kit/random.ts';
 import { runs, SEED } from '../../../support/effort.ts';
-import { afterEachTidy, codeThrown, later, openStore, temporaryDir } from '../../../support/stores.ts';
+import { afterEachTidy, codeThrown, later, openStore, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();
-vi.mock('../../../../src/platform/storage/packed/pack.ts', { spy: true });
+vi.mock('../../../../crdts/packed/pack.ts', { spy: true });
+vi.mock('../../../../crdts/rows/received-rows.ts', { spy: true });
 
 const ACTORS = [1, 2, 3].map((byte) => actorFrom(new Uint8Array(8).fill(byte)));
-const textOf = (value: StoredRecord | Uint8Array): string => toByteString(bytesOf(value));
+/** Equal causal contexts may be stored differently, so `causalContextOf` compares those. */
+const textOf = ({ entries }: StoredRecord): string => toByteString(bytesOf({ entries, causalContext: null }));
 
 const MAPS = ['a', 'ab', 'b', 'c', 'd', 'e'].map((id) => `0t/${id}\0m`);
 
@@ -35,6 +41,7 @@ function anyEdits(random: Random): Edit[] {
   return random.pick([
     editsOfInsert(map, 'id', fields),
     editsOfInsert(map, 'id', fields),
+    [editOf(map, { field, type: 'register', op: 'set', value: value() }), editedFlagOf(map)],
     [editOf(map, { field, type: 'register', op: 'delete' })],
     [editOf(map, { field, type: 'counter', op: 'add', value: 1 })],
     [editOf(map, { field, type: 'set', op: 'add', value: random.int(3) })],
@@ -43,42 +50,48 @@ function anyEdits(random: Random): Edit[] {
   ]);
 }
 
-/** Returns the number of rows that were added whole. */
-function write(engine: Engine, edits: Edit[], time: number, step: number): number {
+function write(engine: Engine, edits: Edit[], time: number, step: number): void {
   const nextTime = (): number => (time += step);
-  return engine.whole(edits, () => {
-    let rowCount = 0;
+  engine.whole(edits, () => {
     for (let at = 0; at < edits.length; ) {
-      const [run, edit] = [engine.newRowAt(edits, at), edits[at]!];
-      if (run === undefined) engine.apply(edit, edit.origin ? defaultTime(nextTime()) : nextTime());
-      else engine.addRow(run, nextTime, []);
-      rowCount += run === undefined ? 0 : 1;
-      at += run?.edits.length ?? 1;
+      const [fields, edit] = [fieldWritesAt(edits, at), edits[at]!];
+      if (fields.length === 0) engine.apply(edit, edit.origin ? defaultTime(nextTime()) : nextTime());
+      else engine.writeFields(fields, nextTime);
+      at += fields.length || 1;
     }
-    return rowCount;
   });
 }
 
-test('an engine on packs stores, reports and reads what one on plain records does', () => {
-  let rowCount = 0;
+test('an engine that takes rows stores, reports and reads what one that takes single records does', () => {
+  const rowCounts = { written: 0, received: 0 };
   for (let seed = 0; seed < runs(40); seed++) {
-    const history = (newStore: () => OrderedStore): string[] => {
+    const history = (newStore: () => OrderedStore, takesRows: boolean): string[] => {
       const random = Random.of(SEED, seed);
       const seen: string[] = [];
+      let source: keyof typeof rowCounts;
+      vi.mocked(receivedRowAt).mockReset();
+      if (!takesRows)
+        vi.mocked(receivedRowAt).mockImplementation((all, at) => ({ map: all[at]!.path, suffixes: [''] }));
       const engines = ACTORS.map((actor) => {
-        const changed = (path: string, ...records: StoredRecord[]) => seen.push(path + records.map(textOf).join());
+        const changed = ({ records }: RowChange): void => {
+          if (records.length > 1) rowCounts[source]++;
+          for (const { path, before, after } of records) seen.push(path + textOf(before) + textOf(after));
+        };
         const engine = new Engine(newStore(), { changed });
         engine.begin(actor);
         return engine;
       });
       for (let step = 0; step < 50; step++) {
         const [engine, from] = [random.pick(engines), random.pick(engines)];
-        if (engine === from || random.int(2) === 0)
-          rowCount += write(engine, [...anyEdits(random), ...anyEdits(random)], 1.8e15 + 1_000 * step, random.int(2));
-        else {
+        source = engine === from || random.int(2) === 0 ? 'written' : 'received';
+        if (source === 'written') {
+          const edits = [...anyEdits(random), ...anyEdits(random)].map((edit) => (takesRows ? edit : { ...edit }));
+          write(engine, edits, 1.8e15 + 1_000 * step, random.int(2));
+        } else {
           const isRound = random.int(3) === 0;
           const records = [...from.records('', PATHS_END)]
             .filter(() => isRound || random.int(3) === 0)
+            .sort(([, a], [, b]) => (a.entries[0]?.n ?? 0) - (b.entries[0]?.n ?? 0))
             .map(([path, row]) => ({ path, entries: row.entries, causalContext: from.causalContextOf(row, path) }));
           engine.receive(records, from.clock, from.clock.minus(engine.clock));
           if (isRound) engine.complete(from.clock);
@@ -87,7 +100,12 @@ test('an engine on packs stores, reports and reads what one on plain records doe
         if (random.int(2) === 0) {
           engine.closeBatch();
           if (store instanceof PackedStore) store.closeBatch();
-          seen.push(Array.from(store.range('', '\u0100'), ([key, value]) => key + textOf(value)).join());
+          for (const [path, record] of engine.records('', PATHS_END)) {
+            const coverage = engine.clock.clone();
+            coverage.addAll(engine.causalContextOf(record, path) ?? engine.clock);
+            coverage.forEach((...interval) => seen.push(path + interval.join()));
+          }
+          seen.push(JSON.stringify(engine.indexed(Infinity)));
         }
         const bound = (): string => random.pick(MAPS) + random.pick(['', '0f2', '\xff']);
         const range = engine.records(bound(), bound(), random.int(2) === 0, random.pick([1, 3, 8]));
@@ -102,21 +120,36 @@ test('an engine on packs stores, reports and reads what one on plain records doe
       }
       return seen;
     };
-    expect(
-      history(() => new PackedStore(new MemoryStore())),
-      `seed ${seed}`,
-    ).toEqual(history(() => new MemoryStore()));
+    const expected = history(() => new MemoryStore(), false);
+    for (const newStore of [() => new PackedStore(new MemoryStore()), () => new MemoryStore()])
+      expect(history(newStore, true), `seed ${seed}`).toEqual(expected);
   }
-  expect(rowCount).toBeGreaterThan(runs(40));
+  expect(Math.min(rowCounts.written, rowCounts.received)).toBeGreaterThan(runs(40));
 });
 
-test('dropping or replacing an edit of a `RowEdits` ends the shortcut', () => {
-  const [id, title] = editsOfInsert(MAPS[0]!, 'a', [{ field: 'title', type: 'register', op: 'set', value: '' }]) as [
-    Edit,
-    Edit,
+test('a step takes only unchanged edits of different fields of one row', () => {
+  const [id, title, order] = editsOfInsert(
+    MAPS[0]!,
+    'a',
+    ['title', '~order'].map((field) => ({ field, type: 'register', op: 'set', value: '' })),
+  ) as [Edit, Edit, Edit];
+  const variants = [
+    [id, title],
+    [{ ...id }, title],
+    [id, { ...title }],
+    [id, order],
+    [id, id],
+    [id, ...editsOfInsert(MAPS[1]!, 'b', [])],
   ];
-  const variants = [[id, title], [id], [{ ...id }, title], [id, { ...title }]];
-  expect(variants.map((edits) => rowEditsAt(edits, 0) !== undefined)).toEqual([true, false, false, false]);
+  expect(variants.map((edits) => fieldWritesAt(edits, 0).length)).toEqual([2, 0, 1, 1, 1, 1]);
+});
+
+test('a peer cannot put one dot into two fields of a row', () => {
+  const engine = new Engine(new PackedStore(new MemoryStore()));
+  const entries = [{ actor: ACTORS[0]!, n: 1, time: 1, kind: 'live', expires: 0, body: Uint8Array.of(0) } as const];
+  const records = ['a', 'b'].map((name) => ({ path: `${MAPS[0]}0${name}\0r`, entries, causalContext: null }));
+  engine.receive(records, engine.clock, engine.clock.clone());
+  expect([...engine.records('', PATHS_END)]).toHaveLength(1);
 });
 
 test('a batch that edits one record twice and more rows than stay decoded loses neither edit', async () => {
@@ -133,28 +166,54 @@ test('a batch that edits one record twice and more rows than stay decoded loses 
   expect(space.map('z').toObject()).toEqual({ n: 111 });
 });
 
-test('a follower tab can send the edits of a `RowEdits`', () => {
+test('a follower tab can send a `FieldWrite`', () => {
   const intents = editsOfInsert(MAPS[0]!, 'a', []).map(intentOf);
   expect(structuredClone(intents).map(({ attributes }) => attributes)).toEqual([undefined]);
 });
 
 const TASKS = defineCollection('tasks', { title: '', rank: 0 }, { indexes: [['rank']] });
 
-test.for(['member', 'leaf'] as const)(
-  'a %s inserts, indexes and reads a plain row without a key per field',
+test.for(['member', 'leaf', 'space'] as const)(
+  'a %s inserts, updates, indexes and reads a plain row without a key per field',
   async (role) => {
-    const store = await openStore({ dir: temporaryDir(), role });
-    const tasks = collection(store, TASKS);
+    const store = await openStore({ dir: temporaryDir(), role: role === 'leaf' ? role : 'member' });
+    if (role === 'space') await store.spaces.enable();
+    const tasks = collection(role === 'space' ? await store.space('a') : store, TASKS);
     await tasks.insert({ id: 'first' });
     const spies = [vi.spyOn(PackedStore.prototype, 'get'), vi.spyOn(PackedStore.prototype, 'put')];
     const apply = vi.spyOn(Engine.prototype, 'apply');
     later(() => vi.restoreAllMocks());
     const { dots } = await tasks.insert({ id: 'a', title: 'Tea' });
-    expect([dots.length, tasks.get('a')]).toEqual([3, { id: 'a', title: 'Tea', rank: 0 }]);
+    await tasks.update('a', { rank: 1 });
+    expect([dots.length, tasks.get('a')]).toEqual([3, { id: 'a', title: 'Tea', rank: 1 }]);
     const keys = spies.flatMap(({ mock }) => mock.calls.map(([key]) => key));
     expect([apply.mock.calls, keys.filter((key) => key.startsWith('r') && key.includes('tasks/'))]).toEqual([[], []]);
   },
 );
+
+test('a row is indexed once when it is inserted, and again only if an indexed field changes', async () => {
+  const store = await openStore({ dir: temporaryDir() });
+  const tasks = collection(
+    store,
+    defineCollection('tasks', { title: '', rank: 0 }, { indexes: [['rank']], ordered: true }),
+  );
+  await tasks.insert({ id: 'first' });
+  await until(() => tasks.query({ where: { rank: 0 } }).get().length === 1);
+  await store.flush();
+  const setEntries = vi.spyOn(StoredSet.prototype, 'setEntries');
+  later(() => setEntries.mockRestore());
+  const counts: number[] = [];
+  for (const write of [
+    () => tasks.insert({ id: 'a' }),
+    () => tasks.update('a', { title: 'Tea' }),
+    () => store.batch(() => [1, 2, 3].forEach((rank) => void tasks.update('a', { rank }))),
+  ]) {
+    await write();
+    counts.push(setEntries.mock.calls.filter(([name]) => name === 'a').length);
+  }
+  expect(counts).toEqual([1, 1, 2]);
+  expect(tasks.count({ where: { rank: 3 } }).get()).toBe(1);
+});
 
 test('a batch of updates decodes each row once', async () => {
   const store = await openStore({ dir: temporaryDir() });

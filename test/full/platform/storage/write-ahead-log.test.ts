@@ -11,7 +11,7 @@ import { compactLmdb } from '../../../../src/platform/storage/lmdb/compact.ts';
 import type { Storage } from '../../../../src/platform/storage/contract.ts';
 import { DiskRoom } from '../../../../src/platform/storage/disk-room.ts';
 import { openLmdb } from '../../../../src/platform/storage/lmdb/lmdb.ts';
-import { PackedStore } from '../../../../src/platform/storage/packed/packed-store.ts';
+import { PackedStore } from '../../../../crdts/packed/packed-store.ts';
 import { type LogPace, LoggedStorage } from '../../../../src/platform/storage/wal/logged-storage.ts';
 import { snapshotOf } from '../../../../src/platform/storage/wal/read-only-view.ts';
 import { recover, takeOver } from '../../../../src/platform/storage/wal/recovery.ts';

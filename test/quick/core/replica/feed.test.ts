@@ -30,9 +30,7 @@ class Source {
 
   constructor(id: number) {
     this.engine = new Engine(new MemoryStore(), {
-      changed: (path, before, after) => {
-        if (before.entries !== after.entries) this.#changed.add(path);
-      },
+      changed: ({ records }) => records.forEach(({ path }) => this.#changed.add(path)),
     });
     this.engine.begin(actorFrom(new Uint8Array(8).fill(id)));
   }

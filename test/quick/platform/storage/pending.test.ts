@@ -7,7 +7,7 @@ import { SortedMap } from '../../../../crdts/ordered/sorted-map.ts';
 import { hashOfKey } from '../../../../src/platform/storage/wal/key-hash.ts';
 import { KeyOrder } from '../../../../src/platform/storage/wal/key-order.ts';
 import { openLmdb } from '../../../../src/platform/storage/lmdb/lmdb.ts';
-import { type Entry, TOMBSTONE } from '../../../../src/platform/storage/wal/overlay.ts';
+import { type Entry, TOMBSTONE } from '../../../../crdts/ordered/overlay.ts';
 import { Pending } from '../../../../src/platform/storage/wal/pending.ts';
 import { Random } from '../../../../src/testing/kit/random.ts';
 import { runs } from '../../../support/effort.ts';

@@ -16,9 +16,8 @@ import { HearsayError } from '../../../../../crdts/errors/error.ts';
 import type { Host } from '../../../../../crdts/handles/host.ts';
 import { endOfName, endOfPrefix, keyPrefix, type Path, TYPE_BYTES, typed } from '../../../../../crdts/encoding/path.ts';
 import type { Entry } from '../../../../../crdts/records/record.ts';
-import type { RowRegister } from '../../../../../crdts/records/records.ts';
-import { rowRegisterOf } from '../../../../../crdts/rows/row-layout.ts';
-import { editsOfRegisters } from '../../../../../crdts/rows/row-edits.ts';
+import { registerWrite } from '../../../../../crdts/rows/row-layout.ts';
+import { encodeValue } from '../../../../../crdts/types/register.ts';
 import { isStockField } from '../../../../../crdts/stocks/stock-path.ts';
 import type { Value } from '../../../../../crdts/encoding/value.ts';
 import { ITEMS_MAX } from '../../../../core/inspect/listing.ts';
@@ -87,17 +86,16 @@ function planOf(host: Host<unknown>, catalog: Catalog, items: readonly RowItem[]
     const map = typed(keyPrefix(key), 'map');
     const stored = registersOf(host, map);
     if (stored === undefined || !columns.arePlain(key, names)) return undefined;
-    const fields: RowRegister[] = [];
     for (let at = 0; at < names.length; at++) {
       const name = names[at]!;
-      const field = rowRegisterOf(name, values[at] as Value);
-      const path = map + field.suffix;
+      const body = encodeValue(values[at] as Value);
+      const edit = registerWrite(map, name, body);
+      const { path } = edit;
       if (isStockField(name) || documentsAt(path) !== null) return undefined;
       const entries = stored.size === 0 ? undefined : stored.get(path);
-      if (entries !== undefined && registerMatches(entries, field.body, 0, nowMs)) unchanged++;
-      else fields.push(field);
+      if (entries !== undefined && registerMatches(entries, body, 0, nowMs)) unchanged++;
+      else edits.push(edit);
     }
-    for (const edit of editsOfRegisters(map, fields)) edits.push(edit);
   }
   return { edits, unchanged };
 }

@@ -6,8 +6,7 @@
  *     stored    r "tasks/1" m → a pack of all three (pack.ts)
  *
  * A record that does not fit in the pack is *loose*: it is stored under its own key, and the pack says that such records
- * exist. A map with many records has only loose ones, beside an empty pack. The groups of the dot index are stored in a
- * short form (dot-group.ts). All other keys pass through.
+ * exist. A map with many records has only loose ones, beside an empty pack. All other keys pass through.
  *
  * Invariant: a map has a pack if it has any record. One lookup therefore shows that a row does not exist.
  *
@@ -19,23 +18,16 @@
  * range yields such a record under the key of the map. Deleting that key drops the pack, which is how the engine
  * recovers (`Repairs.shrinkToHeld`).
  */
-import { copyOf, hasPrefix } from '../../../../crdts/encoding/bytes.ts';
-import { corruptRecordError } from '../../../../crdts/errors/corruption.ts';
-import { HearsayError, hasCode } from '../../../../crdts/errors/error.ts';
-import type { StoredRecord } from '../../../../crdts/records/record.ts';
-import type { RowAccess, RowValues } from '../../../../crdts/rows/row-access.ts';
-import {
-  checkKey,
-  type Key,
-  KEY_BYTES_MAX,
-  type OrderedStore,
-  type RangeOptions,
-} from '../../../../crdts/ordered/store.ts';
-import { endOfKeys } from '../../../../crdts/ordered/stored-map.ts';
-import { type Entry, overlaid, visible } from '../wal/overlay.ts';
-import { longGroup, shortGroup } from './dot-group.ts';
-import { isGroupKey, mapKeyOf, pathOfKey } from '../../../../crdts/engine/key-layout.ts';
-import { bytesOf, decodePack, encodePack, type Pack } from './pack.ts';
+import { copyOf, hasPrefix } from '../encoding/bytes.ts';
+import { corruptRecordError } from '../errors/corruption.ts';
+import { HearsayError, hasCode } from '../errors/error.ts';
+import type { StoredRecord } from '../records/record.ts';
+import type { RowAccess, RowValues } from '../rows/row-access.ts';
+import { checkKey, type Key, KEY_BYTES_MAX, type OrderedStore, type RangeOptions } from '../ordered/store.ts';
+import { endOfKeys } from '../ordered/stored-map.ts';
+import { type Entry, overlaid, visible } from '../ordered/overlay.ts';
+import { mapKeyOf, pathOfKey } from '../engine/key-layout.ts';
+import { bytesOf, decodePack, encodePack, isPlain, type Pack, valueOf } from './pack.ts';
 
 /** Reading one record decodes its whole pack, and writing one logs it. */
 const PACK_RECORDS_MAX = 32;
@@ -61,6 +53,8 @@ interface Held extends Pack {
   size: number | undefined;
   /** True if it is in `#recent`. */
   isRecent: boolean;
+  /** True if the map had no records when it was read. */
+  readonly isNew: boolean;
   /** If true, the pack has only the record that stands for the unreadable ones. */
   isCorrupt: boolean;
   /** Set if the pack is on a corrupt page. It then counts as corrupt, and has no records. */
@@ -105,7 +99,7 @@ export class PackedStore implements OrderedStore {
 
   get(key: Key): Uint8Array | undefined {
     const held = this.#heldFor(key);
-    if (held === undefined) return seen(key, this.#below.get(key));
+    if (held === undefined) return this.#below.get(key);
     const value = held.values[held.suffixes.indexOf(key.slice(held.key.length))];
     if (value !== undefined || !held.hasLoose) return value && bytesOf(value);
     const loose = key.length > held.key.length ? this.#below.get(key) : undefined;
@@ -117,12 +111,14 @@ export class PackedStore implements OrderedStore {
   put(key: Key, value: Uint8Array): void {
     checkKey(key);
     const held = this.#heldFor(key);
-    if (held === undefined) return this.#putBelow(key, isGroupKey(key) ? shortGroup(value) : value);
+    if (held === undefined) return this.#putBelow(key, value);
     const suffix = key.slice(held.key.length);
-    const wasPacked = this.#remove(held, suffix);
+    const wasPacked = held.suffixes.includes(suffix);
     // A record whose key is that of the map has no other place. While a map has loose records, a new key may be one.
     const isSmall = value.length <= PACKED_RECORD_BYTES_MAX;
-    if (suffix === '' || (isSmall && (wasPacked || !held.hasLoose))) return this.#add(held, suffix, copyOf(value));
+    if (suffix === '' || (isSmall && (wasPacked || !held.hasLoose)))
+      return this.#set(held, suffix, valueOf(copyOf(value)));
+    this.#remove(held, suffix);
     this.#isChanged ||= !held.hasLoose;
     held.hasLoose = true;
     this.#putBelow(key, value);
@@ -151,11 +147,19 @@ export class PackedStore implements OrderedStore {
       if (!isPlain(record) || sizeOfValue(record) > PACKED_RECORD_BYTES_MAX) return false;
       const held = this.#hold(map);
       if (held.hasLoose || map.length + suffix.length > KEY_BYTES_MAX) return false;
-      this.#remove(held, suffix);
-      this.#add(held, suffix, record);
+      this.#set(held, suffix, record);
       return true;
     },
     range: (start, end, options) => this.#range(start, end, true, options),
+    packs: () => {
+      // The caller may read or replace the held pack.
+      if (this.#held !== undefined) {
+        this.#save();
+        this.#clearRecent();
+        this.#held = undefined;
+      }
+      return this.#below;
+    },
   };
 
   /** Passes all writes to the store below. Call it before every commit. */
@@ -192,7 +196,7 @@ export class PackedStore implements OrderedStore {
   }
 
   #putBelow(key: Key, value: Uint8Array): void {
-    this.#below.put(key, this.#below.isCopying === true ? value : value.slice());
+    this.#below.put(key, this.#below.isCopying === true ? value : copyOf(value));
   }
 
   // ---------------------------------------------------------------- the held pack
@@ -213,7 +217,9 @@ export class PackedStore implements OrderedStore {
 
   #switchTo(key: Key): Held {
     const last = this.#held;
-    if (last !== undefined && (this.#isChanged || (last.values.length === 0 && !last.hasLoose))) this.#remember(last);
+    if (last?.isNew === true && last.values.length > 0) this.#release(last);
+    else if (last !== undefined && (this.#isChanged || (last.values.length === 0 && !last.hasLoose)))
+      this.#remember(last);
     this.#save();
     return (this.#held = this.#recent.get(key) ?? this.#read(key));
   }
@@ -223,6 +229,11 @@ export class PackedStore implements OrderedStore {
     if (this.#recent.size >= RECENT_MAX) this.#clearRecent();
     this.#recent.set(held.key, held);
     held.isRecent = true;
+  }
+
+  /** A new row is indexed at once. Keeping its records until the batch closes would only burden the garbage collector. */
+  #release(held: Held): void {
+    if (held.isRecent) this.#recent.delete(held.key);
   }
 
   #clearRecent(): void {
@@ -271,15 +282,21 @@ export class PackedStore implements OrderedStore {
     return (this.#isChanged = true);
   }
 
-  #add(held: Held, suffix: string, value: StoredRecord | Uint8Array): void {
+  #set(held: Held, suffix: string, value: StoredRecord | Uint8Array): void {
     const { key, suffixes, values } = held;
-    held.size = (held.size ?? sizeOf(held)) + suffix.length + sizeOfValue(value);
-    let at = suffixes.length;
-    for (; at > 0 && (suffixes[at - 1] as string) > suffix; at--) {
-      suffixes[at] = suffixes[at - 1] as string;
-      values[at] = values[at - 1]!;
+    held.size = (held.size ?? sizeOf(held)) + sizeOfValue(value);
+    let at = suffixes.indexOf(suffix);
+    if (at >= 0) {
+      held.size -= sizeOfValue(values[at]!);
+      held.isCorrupt = false;
+    } else {
+      held.size += suffix.length;
+      for (at = suffixes.length; at > 0 && suffixes[at - 1]! > suffix; at--) {
+        suffixes[at] = suffixes[at - 1]!;
+        values[at] = values[at - 1]!;
+      }
+      suffixes[at] = suffix;
     }
-    suffixes[at] = suffix;
     values[at] = value;
     this.#isChanged = true;
     const keptCount = suffixes[0] === '' ? 1 : 0;
@@ -347,7 +364,7 @@ export class PackedStore implements OrderedStore {
         const [key, value] = entry;
         map = mapKeyOf(key);
         if (map === undefined) {
-          yield isGroupKey(key) ? [key, longGroup(value)] : entry;
+          yield entry;
           continue;
         }
         const held = key === map ? this.#decode(map, value) : this.#withLoose(map, key);
@@ -374,19 +391,18 @@ export class PackedStore implements OrderedStore {
   }
 }
 
-const seen = (key: Key, stored: Uint8Array | undefined): Uint8Array | undefined =>
-  stored !== undefined && isGroupKey(key) ? longGroup(stored) : stored;
-
 function heldOf(key: Key, suffixes: string[], values: Pack['values'], hasLoose: boolean): Held {
-  return { key, suffixes, values, hasLoose, isCorrupt: false, isRecent: false, size: undefined };
+  return {
+    key,
+    suffixes,
+    values,
+    hasLoose,
+    isNew: !hasLoose && values.length === 0,
+    isCorrupt: false,
+    isRecent: false,
+    size: undefined,
+  };
 }
-
-/** True for a record that may stay decoded: it has one dot, no clock that could change, and a size that `DOT_BYTES` fits. */
-const isPlain = ({ entries, causalContext, head }: StoredRecord): boolean =>
-  head === undefined &&
-  entries.length === 1 &&
-  entries[0]!.expires === 0 &&
-  (causalContext === null || typeof causalContext === 'number');
 
 const sizeOfValue = (value: StoredRecord | Uint8Array): number =>
   value instanceof Uint8Array ? value.length : DOT_BYTES + value.entries[0]!.body.length;

@@ -8,8 +8,8 @@
  * (`PageDamaged`), the newer entries up to the end of that range are yielded before the error is thrown. The caller can
  * then resume after the range.
  */
-import { HearsayError } from '../../../../crdts/errors/error.ts';
-import type { Key } from '../../../../crdts/ordered/store.ts';
+import { HearsayError } from '../errors/error.ts';
+import type { Key } from './store.ts';
 
 export type Entry = readonly [Key, Uint8Array];
 

@@ -1,0 +1,83 @@
+/**
+ * The entries of a mirror (mirror.ts). It announces each record before a frame changes it, and notes which have changed.
+ * A frame has whole packs (crdts/packed/pack.ts), so their records are compared. The log also repeats unchanged entries.
+ */
+import { isSameBytes } from '../../../crdts/encoding/bytes.ts';
+import type { Path } from '../../../crdts/encoding/path.ts';
+import { isRecordKey, isRemovalKey, mapKeyOf, pathOfRecordKey } from '../../../crdts/engine/key-layout.ts';
+import type { Lists } from '../../../crdts/lists/list-counts.ts';
+import type { Key, OrderedStore } from '../../../crdts/ordered/store.ts';
+import { bytesOf, decodePack } from '../../../crdts/packed/pack.ts';
+import { PackedStore } from '../../../crdts/packed/packed-store.ts';
+import type { BlankRanges } from '../../../crdts/records/blank-ranges.ts';
+import { decodeStoredRecord, type Entry } from '../../../crdts/records/record.ts';
+import type { KeyHook } from '../../api/store/space/context.ts';
+import { LoadedStore } from '../../platform/storage/indexeddb/loaded-store.ts';
+
+/** Beyond this many, changed paths are not tracked individually, and watches recheck everything. */
+const CHANGED_MAX = 10_000;
+
+type Change = readonly [key: Key, before: Uint8Array | undefined, after: Uint8Array | undefined];
+
+export class TrackingStore extends LoadedStore {
+  /** The entries as the engine sees them. */
+  seen: OrderedStore & KeyHook = this;
+  changed: Set<Path> | null = new Set();
+  /** True if the pending removals have changed. */
+  haveRemovalsChanged = false;
+  readonly #lists: Lists;
+  readonly #blanks: BlankRanges;
+  #packed: PackedStore | undefined;
+
+  constructor(lists: Lists, blanks: BlankRanges) {
+    super();
+    this.#lists = lists;
+    this.#blanks = blanks;
+  }
+
+  /** Call it after loading a store with the packed layout. */
+  usePacks(): void {
+    this.seen = this.#packed = new PackedStore(this);
+  }
+
+  override put(key: Key, value: Uint8Array): void {
+    this.#change([key, this.get(key), value], () => super.put(key, value));
+  }
+
+  override delete(key: Key): void {
+    this.#change([key, this.get(key), undefined], () => super.delete(key));
+  }
+
+  #change(entry: Change, apply: () => void): void {
+    if (!isChange(entry)) return;
+    const changes = this.#packed && mapKeyOf(entry[0]) === entry[0] ? changesInPack(entry) : [entry];
+    for (const [key, , after] of changes) this.seen.changing?.(key, after);
+    apply();
+    this.#packed?.forget();
+    for (const change of changes) this.#note(change);
+  }
+
+  #note([key, ...versions]: Change): void {
+    if (isRemovalKey(key)) this.haveRemovalsChanged = true;
+    if (!isRecordKey(key)) return;
+    const path = pathOfRecordKey(key);
+    if (!this.#lists.isEmpty) this.#lists.changed(path, ...versions.map(entriesOf));
+    this.#blanks.forget(path);
+    this.changed?.add(path);
+    if (this.changed !== null && this.changed.size > CHANGED_MAX) this.changed = null;
+  }
+}
+
+const isChange = ([, before, after]: Change): boolean =>
+  before && after ? !isSameBytes(before, after) : before !== after;
+
+function changesInPack([map, ...versions]: Change): Change[] {
+  const [before, after] = versions.map((bytes) => {
+    const { suffixes = [], values = [] } = (bytes && decodePack(bytes)) ?? {};
+    return new Map(values.map((value, at) => [map + suffixes[at], bytesOf(value)]));
+  });
+  const keys = new Set([...before!.keys(), ...after!.keys()]);
+  return Array.from(keys, (key): Change => [key, before!.get(key), after!.get(key)]).filter(isChange);
+}
+
+const entriesOf = (row: Uint8Array | undefined): readonly Entry[] => (row && decodeStoredRecord(row)?.entries) ?? [];
