@@ -114,7 +114,7 @@ export class SpacesLeader {
     this.#busy.push(busy);
     this.device.recheck([]);
     if (!wasBusy) return;
-    await this.#recountLoaded();
+    await this.#recountLoaded(this.#parts.work.isBusyExact ? this.#busy.flat() : undefined);
     this.#busy.splice(0, this.#busy.indexOf(busy));
     this.device.recheck([]);
   }
@@ -174,8 +174,10 @@ export class SpacesLeader {
     await this.#recountLoaded();
   }
 
-  async #recountLoaded(): Promise<void> {
-    await Promise.all([this.#homeUploads.recount(), ...Array.from(this.device.loaded(), (led) => led.recount())]);
+  /** Each space costs the opening of a database, so `spaces` can name the only ones to read besides the default space. */
+  async #recountLoaded(spaces?: readonly string[]): Promise<void> {
+    const loaded = Array.from(this.device.loaded(spaces));
+    await Promise.all([this.#homeUploads.recount(), ...loaded.map((led) => led.recount())]);
   }
 
   /** See `SpacesOfTab.returnFiles`. It loads the spaces that have files, one at a time. */

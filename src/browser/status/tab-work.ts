@@ -53,6 +53,8 @@ export class TabWork {
   changed = (): void => {};
   /** Called when another tab has set a written mark. */
   marked = (): void => {};
+  /** False once a silent tab has counted as busy in the default space, because its work may be in any. */
+  isBusyExact = true;
   readonly #only: string | undefined;
   readonly #lock: WorkLock;
   #probe: Timer | undefined;
@@ -186,6 +188,7 @@ export class TabWork {
     }
     this.#silentSinceMs.set(tab, sinceMs);
     const isBelieved = state.busy.length > 0 || state.isHidden === true;
+    this.isBusyExact &&= isBelieved;
     this.#note({ ...state, tab, busy: isBelieved ? state.busy : [this.#only ?? ''] });
   }
 

@@ -297,6 +297,16 @@ test.each([0, 1])('saved() in tab %i covers the write, disconnected document and
   await put;
 });
 
+test('storing a file does not read the outboxes of other spaces', async () => {
+  const tab = await (await setUp()).newTab();
+  const [team] = [await tab.space('team'), await tab.space('team-idle')];
+  await tab.device.saved();
+  const opened = vi.spyOn(indexedDB, 'open');
+  for (const name of ['a', 'b', 'c']) await filesOf(team).put(name, new Uint8Array(10));
+  await until(() => tab.status().device?.isSaved === true);
+  expect(opened.mock.calls.filter(([name]) => /files.*team-idle/.test(name))).toEqual([]);
+});
+
 describe.each(['leader', 'follower', 'memory'])('in a %s tab', (role) => {
   async function setUpTab(options?: OpenOptions) {
     const { member, newTab } = await setUp(options);

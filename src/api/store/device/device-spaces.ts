@@ -150,8 +150,9 @@ export class DeviceSpaces<Space extends Loaded> extends Opaque implements Device
     return this.#present.filter(({ tally }) => (tally?.state ?? 'held') === 'held').map(({ name }) => name);
   }
 
-  *loaded(): Generator<Space> {
-    for (const { loaded } of this.#byName.values()) if (loaded !== undefined) yield loaded;
+  *loaded(among?: readonly string[]): Generator<Space> {
+    for (const { name, loaded } of this.#byName.values())
+      if (loaded !== undefined && among?.includes(name) !== false) yield loaded;
   }
 
   // ---------------------------------------------------------------- loading
