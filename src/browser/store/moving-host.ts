@@ -2,6 +2,7 @@
  * The object through which a page's handles read and write. It forwards every call to wherever the store is open at the
  * moment: this tab or another one (tab-coordinator.ts).
  */
+import type { RowRecords } from '../../../crdts/rows/row-access.ts';
 import type { Edit } from '../../../crdts/engine/engine.ts';
 import type { Lists } from '../../../crdts/lists/list-counts.ts';
 import type { Path } from '../../../crdts/encoding/path.ts';
@@ -21,7 +22,7 @@ import { deleteRowAt } from '../../api/store/space/row-keys.ts';
 /** Where a tab's writes go: into the store here (own-writes.ts), or to the leader (following.ts). */
 export interface TabWriter extends Pick<WritingHost, 'write' | 'removeUnder' | 'batch'> {
   /** What the tab reads meanwhile. */
-  readonly records: Pick<WritingHost, 'entries' | 'scan' | 'revision' | 'lists' | 'unapplied'>;
+  readonly records: Pick<WritingHost, 'entries' | 'scan' | 'rowAt' | 'pageOfRows' | 'revision' | 'lists' | 'unapplied'>;
 }
 
 export class MovingHost implements WritingHost {
@@ -71,6 +72,14 @@ export class MovingHost implements WritingHost {
 
   scan(start: Path, end: Path, reverse?: boolean, maySkip?: boolean): Iterable<readonly [Path, readonly Entry[]]> {
     return this.#reading?.scan(start, end, reverse, maySkip) ?? [];
+  }
+
+  rowAt(map: Path): RowRecords | undefined {
+    return this.#reading?.rowAt?.(map);
+  }
+
+  pageOfRows(start: Path, end: Path): RowRecords[] | undefined {
+    return this.#reading?.pageOfRows?.(start, end);
   }
 
   get revision(): object | undefined {
