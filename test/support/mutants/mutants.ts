@@ -541,7 +541,7 @@ export const MUTANTS: readonly Mutant[] = [
     rule: 'forget-lost',
     without: 'a replica that lost events forgets what it does not hold',
     failure: 'NotSettled',
-    patches: [patch('src/core/repair/guard.ts', '    this.#lost(isRepair);\n', '')],
+    patches: [patch('src/core/repair/guard.ts', '    this.#running.lost(isRepair);\n', '')],
     profile: 'rot',
   },
   {
