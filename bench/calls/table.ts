@@ -170,9 +170,6 @@ export const CALLS: Readonly<Record<string, Call>> = {
   'query in the manual order': {
     both: ({ kit, cards }, i) => cards.query({ where: { title: kit.not(`${i}`) }, limit: 2 }),
   },
-  'query by id': {
-    both: ({ kit, tasks }, i) => tasks.query({ where: { text: kit.not(`${i}`) }, orderBy: ['id', 'desc'], ...PAGE }),
-  },
   'count by an index': { both: ({ tasks }, i) => tasks.count({ where: { project: 'main' }, range: ranks(i) }) },
   'sum by an index': { both: ({ tasks }, i) => tasks.sum('rank', { where: { project: 'main' }, range: ranks(i) }) },
   'search, a rare word': { both: ({ tasks }, i) => tasks.query({ search: 'z00001', limit: 20 + i }) },
@@ -319,6 +316,7 @@ export const CALLS: Readonly<Record<string, Call>> = {
 
   // These come last, because they leave all rows in memory.
   'query without an index': { both: ({ tasks }, i) => tasks.query({ orderBy: 'title', limit: 20 + i }), job: ALL_ROWS },
+  'query by id': { both: ({ tasks }, i) => tasks.query({ orderBy: ['id', 'desc'], limit: 20 + i }), job: ALL_ROWS },
   'live query without an index, an update': {
     showing: ({ tasks }) => tasks.query({ orderBy: 'title', ...PAGE }),
     store: rename,
