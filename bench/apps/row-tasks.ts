@@ -25,14 +25,27 @@ const TASKS = defineCollection(
   { indexes: [['done', 'rank']] },
 );
 
+type Task = Readonly<{ id: string; title: string; done: boolean; rank: number; owner: string }>;
+
 /** About 83 bytes as JSON. The ranks are a permutation, unless `count` is a multiple of 7,919. */
-const rowAt = (i: number, count: number) => ({
+export const rowAt = (i: number, count: number): Task => ({
   id: `r${i}`,
   title: `Task number ${i}`,
   done: i % 3 === 0,
   rank: (i * 7_919) % count,
   owner: `u${i % 50}`,
 });
+
+/** The row that is edited in this place. */
+export const scatteredRowAt = (i: number, count: number): Task => rowAt((i * 7_919) % count, count);
+
+/** Calls `write` with each number below `count`, for a library whose batches are synchronous. */
+export function inBatches(count: number, batch: (work: () => void) => void, write: (i: number) => unknown): void {
+  for (let from = 0; from < count; from += BATCH)
+    batch(() => {
+      for (let i = from; i < Math.min(from + BATCH, count); i++) write(i);
+    });
+}
 
 type Inserted = Record<'insertMs' | 'closedMs', number>;
 type Reopened = Record<'reopenMs' | 'againMs', number>;
@@ -113,7 +126,7 @@ export async function editAll(dir: string, count: number): Promise<Record<'editM
   for (let from = 0; from < count; from += BATCH) {
     await store.batch(() => {
       for (let i = from; i < Math.min(from + BATCH, count); i++) {
-        const { id, rank } = rowAt((i * 7_919) % count, count);
+        const { id, rank } = scatteredRowAt(i, count);
         tasks.update(id, { rank: rank + count });
       }
     });
@@ -213,20 +226,37 @@ export function loadSqlite(library: string): (dir: string) => Database {
   };
 }
 
+const transactionIn =
+  (database: Database) =>
+  (work: () => void): void => {
+    database.exec('begin');
+    work();
+    database.exec('commit');
+  };
+
+export function editAllSqlite(library: string, dir: string, count: number): Record<'editMs', number> {
+  const database = loadSqlite(library)(dir);
+  const statement = database.prepare('update tasks set rank = ? where id = ?');
+  const beginMs = performance.now();
+  inBatches(count, transactionIn(database), (i) => {
+    const { id, rank } = scatteredRowAt(i, count);
+    statement.run(rank + count, id);
+  });
+  const editMs = performance.now() - beginMs;
+  database.close();
+  return { editMs };
+}
+
 export function insertSqlite(library: string, dir: string, count: number): Inserted {
   const database = loadSqlite(library)(dir);
   database.exec('create table tasks (id text primary key, title text, done integer, rank integer, owner text)');
   database.exec('create index open_by_rank on tasks (done, rank)');
   const statement = database.prepare('insert into tasks values (?, ?, ?, ?, ?)');
   const beginMs = performance.now();
-  for (let from = 0; from < count; from += BATCH) {
-    database.exec('begin');
-    for (let i = from; i < Math.min(from + BATCH, count); i++) {
-      const { id, title, done, rank, owner } = rowAt(i, count);
-      statement.run(id, title, Number(done), rank, owner);
-    }
-    database.exec('commit');
-  }
+  inBatches(count, transactionIn(database), (i) => {
+    const { id, title, done, rank, owner } = rowAt(i, count);
+    statement.run(id, title, Number(done), rank, owner);
+  });
   const insertMs = performance.now() - beginMs;
   database.close();
   return { insertMs, closedMs: performance.now() - beginMs };

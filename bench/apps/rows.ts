@@ -3,7 +3,8 @@
  * restart, reading all rows, and a new device's first sync. Some are measured again after every row has been edited.
  * The cost of a first sync is also compared between a fresh store and a used one with the same rows.
  *
- * The reference is SQLite through better-sqlite3 (references.ts), with the same index and one fsync per batch. Each step
+ * The reference is SQLite through better-sqlite3 (references.ts), with the same index and one fsync per batch.
+ * TinyBase and Yjs run in memory (row-peers.ts). Each step
  * runs in a new process. The files were just written, so they are cached.
  */
 import { cpSync, readdirSync, statSync } from 'node:fs';
@@ -23,8 +24,10 @@ import {
 import { BASELINE_DIR, findReference } from '../harness/references.ts';
 import { onBaseline } from '../harness/shipped.ts';
 import { usedDuring } from '../harness/usage.ts';
+import { ROW_PEERS, rowsInTinyBase, rowsInYjs } from './row-peers.ts';
 import {
   editAll,
+  editAllSqlite,
   insert,
   insertAndAge,
   insertSqlite,
@@ -46,10 +49,12 @@ export const rows: Group = { name: 'rows', run };
 async function* run({ isQuick, rounds, sizes }: Effort): AsyncGenerator<Row> {
   const count = sizes.records ?? (isQuick ? 5_000 : USUAL_COUNT);
   const sqlite = findReference('better-sqlite3');
-  const { ours, baseline, theirs } = await inTurns(rounds, {
+  const { ours, baseline, theirs, ...peers } = await inTurns(rounds, {
     ours: () => measureHearsay(count),
     baseline: () => onBaseline(() => measureHearsay(count)),
     theirs: async () => (sqlite === undefined ? {} : measureSqlite(sqlite, count)),
+    TinyBase: () => inChild(ROW_PEERS, rowsInTinyBase, count),
+    Yjs: () => inChild(ROW_PEERS, rowsInYjs, count),
   });
   const reference = sqlite === undefined ? undefined : (['SQLite', theirs] as const);
   const compared = (name: string, unit: string, figure: string, atMost?: number): Row =>
@@ -77,7 +82,14 @@ async function* run({ isQuick, rounds, sizes }: Effort): AsyncGenerator<Row> {
     [`reading all ${count} edited rows`, 'ms', 'editedReadMs'],
     [`first sync of ${count} edited rows with the index`, 'ms', 'editedSyncMs'],
   ] as const;
-  for (const [name, unit, figure] of edited) yield alone(name, unit, figure);
+  for (const [name, unit, figure] of edited) yield (figure === 'editMs' ? compared : alone)(name, unit, figure);
+  for (const peer of Object.entries(peers))
+    for (const [name, figure] of [
+      [`inserting ${count} rows`, 'insertMs'],
+      [`editing ${count} rows`, 'editMs'],
+      [`first sync of ${count} rows`, 'indexedSyncMs'],
+    ] as const)
+      yield rowOf({ name: `${name}, beside ${peer[0]} in memory`, unit: 'ms' }, figure, ours, peer);
   yield* usedAgainstFresh(Math.ceil(count / 2), rounds);
   if (BASELINE_DIR === undefined) return;
   for (const [name, unit, figure] of [
@@ -145,6 +157,7 @@ const measureSqlite = (library: string, count: number): Promise<Figures> =>
     diskMb: megabytesIn(dir),
     ...(await inChild(ROW_TASKS, reopenSqlite, library, dir, count)),
     ...(await inChild(ROW_TASKS, readAllSqlite, library, dir, count)),
+    ...(await inChild(ROW_TASKS, editAllSqlite, library, dir, count)),
   }));
 
 /** Serves the rows in `dir` to a new leaf in another process. Edits have added `shift` to each rank. */
