@@ -29,6 +29,8 @@ const SLICES_AHEAD = { usual: 32, behind: 512 } as const;
 const WINDOW_ENTRIES = 1_000;
 /** With fewer than a dozen entries in a page, a second pass splits more pages than it fills. */
 const SMALL_ENTRY_BYTES_MAX = 300;
+/** LMDB leaves more than half of the larger entries in a page that it splits, so only every third fits in afterwards. */
+const TINY_ENTRY_BYTES_MAX = 155;
 
 /** Time used per turn of the event loop. Other work may have to wait for more than one such step. */
 export const CHECKPOINT_STEP_MS = 1.5;
@@ -77,8 +79,9 @@ function* inTwoPasses(entries: Iterable<Entry>): Generator<Entry, void> {
   const later: Entry[] = [];
   let count = 0;
   for (const entry of entries) {
-    const isSmall = entry[0].length + entry[1].length <= SMALL_ENTRY_BYTES_MAX;
-    if (isSmall && (count % 5 === 1 || count % 5 === 3)) later.push(entry);
+    const bytes = entry[0].length + entry[1].length;
+    const isLater = bytes > TINY_ENTRY_BYTES_MAX ? count % 3 === 1 : count % 5 === 1 || count % 5 === 3;
+    if (isLater && bytes <= SMALL_ENTRY_BYTES_MAX) later.push(entry);
     else yield entry;
     if (++count % WINDOW_ENTRIES === 0) yield* later.splice(0);
   }
