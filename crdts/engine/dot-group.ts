@@ -2,7 +2,7 @@
  * The bytes of one group of the dot index (dot-index.ts). A group lists the paths of up to 16 dots. A path mostly starts
  * like the one before it, which is in the same row, so each dot has only:
  *
- *     place      `LISTED` + the dot's index in the group
+ *     place      `LISTED` + the dot's index in the group, + `IS_REGISTER` if the path ends with a register's type, which is left out
  *     shared     how many bytes its path shares with the start of the path before it
  *     rest       the other bytes, with their length
  *
@@ -21,30 +21,36 @@ import type { Path } from '../encoding/path.ts';
 export const GROUP_DOTS = 16;
 
 const LISTED = 0x40;
+const IS_REGISTER = 0x10;
+const REGISTER_END = '\0r';
 const HEAD_BYTES = 3;
 
 const writer = new Writer();
 /** The path that is being read. It has room for any two lengths. */
-const path = new Uint8Array(512);
+const path = new Uint8Array(2 * 0xff + REGISTER_END.length);
 
-/** Appends a dot with the path `start + rest`, of less than 256 bytes, to a group whose last path begins with `previous`. */
+/** Appends a dot with the path `start + rest`, of less than 256 bytes, to a group whose last dot has bytes that begin with `previous`. */
 export function writeDot(group: Writer, place: number, start: Path, rest: Path, previous: Path): void {
   const sharedMax = Math.min(start.length, previous.length);
   let shared = start === previous ? sharedMax : 0;
   while (shared < sharedMax && start.charCodeAt(shared) === previous.charCodeAt(shared)) shared++;
-  group.byte(LISTED + place);
+  const isRegister = rest.endsWith(REGISTER_END);
+  const restLength = rest.length - (isRegister ? REGISTER_END.length : 0);
+  group.byte(LISTED + place + (isRegister ? IS_REGISTER : 0));
   group.byte(shared);
-  group.byte(start.length + rest.length - shared);
+  group.byte(start.length + restLength - shared);
   if (shared < start.length) group.byteString(start, shared);
-  group.byteString(rest);
+  group.byteString(rest, 0, restLength);
 }
 
 const endOf = (group: Uint8Array, at: number): number => Math.min(group.length, at + HEAD_BYTES + (group[at + 2] ?? 0));
 
+const placeAt = (group: Uint8Array, at: number): number => (group[at]! & ~IS_REGISTER) - LISTED;
+
 /** Returns the offset of a dot, or the group's length if it is absent. */
 function find(group: Uint8Array, place: number): number {
   let at = 0;
-  while (at < group.length && group[at] !== LISTED + place) at = endOf(group, at);
+  while (at < group.length && placeAt(group, at) !== place) at = endOf(group, at);
   return at;
 }
 
@@ -55,25 +61,35 @@ function readPath(group: Uint8Array, at: number, length: number): number {
   return length;
 }
 
-/** Returns the path of the last dot that starts at `offset` or before it. It is '' for an empty group. */
-export function pathUpTo(group: Uint8Array, offset = group.length): Path {
+/** Reads up to the dot at `offset`, and returns the length of its bytes in `path`. */
+function readUpTo(group: Uint8Array, offset: number): number {
   let length = 0;
   for (let at = 0; at <= offset && at < group.length; at = endOf(group, at)) length = readPath(group, at, length);
-  return byteStringAt(path, 0, length);
+  return length;
 }
+
+/** Returns the path of the dot at `at`, which has just been read. */
+function pathAt(group: Uint8Array, at: number, length: number): Path {
+  if ((group[at]! & IS_REGISTER) === 0) return byteStringAt(path, 0, length);
+  for (let i = 0; i < REGISTER_END.length; i++) path[length + i] = REGISTER_END.charCodeAt(i);
+  return byteStringAt(path, 0, length + REGISTER_END.length);
+}
+
+/** Returns `previous` for `writeDot`. */
+export const lastBytesOf = (group: Uint8Array): Path => byteStringAt(path, 0, readUpTo(group, group.length));
 
 export function pathIn(group: Uint8Array, place: number): Path | undefined {
   const at = find(group, place);
-  return at < group.length ? pathUpTo(group, at) : undefined;
+  return at < group.length ? pathAt(group, at, readUpTo(group, at)) : undefined;
 }
 
 /** Returns all paths, by place. */
 export function pathsIn(group: Uint8Array): (Path | undefined)[] {
   const paths = new Array<Path | undefined>(GROUP_DOTS);
   for (let at = 0, length = 0; at < group.length; at = endOf(group, at)) {
-    const place = group[at]! - LISTED;
+    const place = placeAt(group, at);
     length = readPath(group, at, length);
-    if (place >= 0 && place < GROUP_DOTS) paths[place] ??= byteStringAt(path, 0, length);
+    if (place >= 0 && place < GROUP_DOTS) paths[place] ??= pathAt(group, at, length);
   }
   return paths;
 }

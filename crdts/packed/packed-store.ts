@@ -1,5 +1,5 @@
 /**
- * The layout of a data file from store format 7. It is an ordered store on top of another one. Its callers see one key
+ * The layout of a data file, and of a browser's store. It is an ordered store on top of another one. Its callers see one key
  * per record, or whole rows through `rowAccess`. Below, a row of a collection costs one entry:
  *
  *     seen      r "tasks/1" m "done" r → …     r "tasks/1" m "id" r → …     r "tasks/1" m "title" r → …
@@ -12,7 +12,8 @@
  *
  * The pack used last stays decoded, and is written when another one is needed or at `closeBatch`. Work on a row mostly
  * touches its fields one after the other. A batch visits a row several times: to check it, to write it and to index
- * it. So the packs that it reads or writes, or has found absent, stay decoded until it closes.
+ * it. So the packs that it reads or writes, or has found absent, stay decoded until it closes. Only a new row
+ * is dropped once it is written.
  *
  * A pack that cannot be decoded is never taken for an empty one. Each of its keys reads as an undecodable record, and a
  * range yields such a record under the key of the map. Deleting that key drops the pack, which is how the engine

@@ -7,7 +7,8 @@ import type { Path } from '../../../crdts/encoding/path.ts';
 import { isRecordKey, isRemovalKey, mapKeyOf, pathOfRecordKey } from '../../../crdts/engine/key-layout.ts';
 import type { Lists } from '../../../crdts/lists/list-counts.ts';
 import type { Key, OrderedStore } from '../../../crdts/ordered/store.ts';
-import { bytesOf, decodePack } from '../../../crdts/packed/pack.ts';
+import { endOfKeys } from '../../../crdts/ordered/stored-map.ts';
+import { bytesOf, decodePack, type Pack } from '../../../crdts/packed/pack.ts';
 import { PackedStore } from '../../../crdts/packed/packed-store.ts';
 import type { BlankRanges } from '../../../crdts/records/blank-ranges.ts';
 import { decodeStoredRecord, type Entry } from '../../../crdts/records/record.ts';
@@ -50,11 +51,21 @@ export class TrackingStore extends LoadedStore {
 
   #change(entry: Change, apply: () => void): void {
     if (!isChange(entry)) return;
-    const changes = this.#packed && mapKeyOf(entry[0]) === entry[0] ? changesInPack(entry) : [entry];
+    const changes = this.#packed && mapKeyOf(entry[0]) === entry[0] ? this.#changesInPack(entry) : [entry];
     for (const [key, , after] of changes) this.seen.changing?.(key, after);
     apply();
     this.#packed?.forget();
     for (const change of changes) this.#note(change);
+  }
+
+  #changesInPack([map, ...versions]: Change): Change[] {
+    const [before, after] = versions.map((bytes) => bytes && decodePack(bytes));
+    const [had, has] = [recordsOf(map, before), recordsOf(map, after)];
+    // The frame may delete the loose records only later, but they are hidden from now on.
+    if (before?.hasLoose && !after?.hasLoose)
+      for (const [key, value] of this.range(`${map}\0`, endOfKeys(map))) had.set(key, value);
+    const keys = new Set([...had.keys(), ...has.keys()]);
+    return Array.from(keys, (key): Change => [key, had.get(key), has.get(key)]).filter(isChange);
   }
 
   #note([key, ...versions]: Change): void {
@@ -71,13 +82,7 @@ export class TrackingStore extends LoadedStore {
 const isChange = ([, before, after]: Change): boolean =>
   before && after ? !isSameBytes(before, after) : before !== after;
 
-function changesInPack([map, ...versions]: Change): Change[] {
-  const [before, after] = versions.map((bytes) => {
-    const { suffixes = [], values = [] } = (bytes && decodePack(bytes)) ?? {};
-    return new Map(values.map((value, at) => [map + suffixes[at], bytesOf(value)]));
-  });
-  const keys = new Set([...before!.keys(), ...after!.keys()]);
-  return Array.from(keys, (key): Change => [key, before!.get(key), after!.get(key)]).filter(isChange);
-}
+const recordsOf = (map: Key, pack: Pack | null | undefined): Map<Key, Uint8Array> =>
+  new Map(pack?.values.map((value, at) => [map + pack.suffixes[at], bytesOf(value)]));
 
 const entriesOf = (row: Uint8Array | undefined): readonly Entry[] => (row && decodeStoredRecord(row)?.entries) ?? [];

@@ -78,6 +78,6 @@ export function unpackEntries(bytes: string): IndexEntry[] {
 export interface IndexKeeper {
   /** Updates the entries of these rows. New rows have none yet. It must not write records. */
   index(names: Iterable<string>, areNew: boolean): void;
-  /** Whether entries depend on the field with this suffix. */
-  reads(suffix: string): boolean;
+  /** The suffixes of the fields on which entries depend (crdts/rows/row-edits.ts). */
+  readonly fields: readonly string[];
 }

@@ -1,6 +1,6 @@
 /**
  * The memory of a simulated disk. It keeps every entry twice: as it was written, and in the packed layout of a data file
- * (src/platform/storage/packed). Each read runs on both, and throws if they differ. It returns the bytes as written,
+ * (crdts/packed). Each read runs on both, and throws if they differ. It returns the bytes as written,
  * because the checkers recognise versions of a record by their identity.
  */
 import { MemoryStore } from '../../../crdts/ordered/memory.ts';

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { fromByteString, toByteString, Writer } from '../../../crdts/encoding/bytes.ts';
-import { currentForm, longForm, pathsIn, withoutDot, writeDot } from '../../../crdts/engine/dot-group.ts';
+import { currentForm, lastBytesOf, longForm, pathsIn, withoutDot, writeDot } from '../../../crdts/engine/dot-group.ts';
 import { runs, SEED } from '../../support/effort.ts';
 
 const PATHS = ['0t/a\0m0id\0r', '0t/a\0m0title\0r', '0t/bc\0m0id\0r', '0t/bc\0m0title\0r'];
@@ -38,8 +38,22 @@ test('removing dots leaves the bytes of a group that never had them', () => {
   );
 });
 
+test('the fields of a row keep their paths when any of them is removed', () => {
+  const suffixes = ['0id\0r', '0idea\0r', '0~edited\0f'];
+  const writer = new Writer();
+  const paths = ['0t/a\0m', '0t/ab\0m'].flatMap((map, row) =>
+    suffixes.map((suffix, at) => {
+      writeDot(writer, 3 * row + at, map, suffix, at === 0 ? lastBytesOf(writer.view()) : map);
+      return map + suffix;
+    }),
+  );
+  const group = writer.finish();
+  for (const place of paths.keys())
+    expect(pathsIn(withoutDot(group, place)).filter(Boolean)).toEqual(paths.toSpliced(place, 1));
+});
+
 test('any bytes can be read and edited as a group', () => {
-  const bytes = fc.array(fc.oneof(fc.nat(4), fc.constantFrom(0x40, 0x41, 0xff)), { maxLength: 30 });
+  const bytes = fc.array(fc.oneof(fc.nat(4), fc.constantFrom(0x40, 0x51, 0xff)), { maxLength: 30 });
   fc.assert(
     fc.property(bytes, (each) => {
       expect(pathsIn(withoutDot(currentForm(Uint8Array.from(each)), 0))).toHaveLength(16);

@@ -90,7 +90,7 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     options: { isOnlyEditing: true, hasRules: false, hasUndo: false },
     seed: 2,
     replay: [11, 12, 13, 14, 15],
-    patches: [['core/replica/outcomes/lost-edits', 'this.#touched.add(keyPrefixOf(path) + TYPE_BYTES.map)', 'null']],
+    patches: [['core/replica/outcomes/lost-edits', 'this.#touched.add(keyPrefixOf(map) + TYPE_BYTES.map)', 'null']],
   },
   {
     law: 'Law5',

@@ -71,8 +71,8 @@ export const MUTANTS: readonly Mutant[] = [
     patches: [
       patch(
         'crdts/engine/engine.ts',
-        "      for (const { kind, actor, n } of entries) if (kind !== 'omitted') this.learn(actor, n, n);\n    }\n  }",
-        "      for (const { kind, actor, n } of entries) if (kind !== 'omitted') this.learn(actor, n, n);\n    }\n    ahead.clone().forEach((actor, from, to) => this.learn(actor, from, to));\n  }",
+        '      this.leaveRow(row, records[at]?.path);\n    }\n  }',
+        '      this.leaveRow(row, records[at]?.path);\n    }\n    ahead.clone().forEach((actor, from, to) => this.learn(actor, from, to));\n  }',
       ),
     ],
   },
@@ -115,8 +115,8 @@ export const MUTANTS: readonly Mutant[] = [
       patch('crdts/records/record.ts', "dot.kind !== 'omitted' && ", ''),
       patch(
         'crdts/engine/engine.ts',
-        "if (kind !== 'omitted') this.learn(actor, n, n);",
-        'if (kind.length > 0) this.learn(actor, n, n);',
+        "if (kind !== 'omitted') this.learn(actor, n, n + suffixes.length - 1);",
+        'if (kind.length > 0) this.learn(actor, n, n + suffixes.length - 1);',
       ),
       patch(
         'src/core/sync/flow/outbox.ts',

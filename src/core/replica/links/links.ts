@@ -137,6 +137,7 @@ export class Links {
   }
 
   changed({ records }: RowChange): void {
+    if (this.all.size === 0) return;
     for (const { path, before, after } of records) {
       this.parking?.changed(path, before, after, this.source);
       for (const { sender } of this.awake) sender.changed(path, before, after);

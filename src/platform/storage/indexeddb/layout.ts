@@ -3,7 +3,7 @@
  * (crdts/packed/packed-store.ts). Before that, it has one entry per record, and the long form of the dot index's groups.
  *
  * A tab of 0.6.0 reads only the older layout, and must be able to save its work. So a store keeps that layout until a
- * leader opens it without such a tab beside it. That leader migrates it in one frame, which is stored whole or not at all.
+ * page that found no such tab when it loaded becomes the leader. That leader migrates it in one frame, which is stored whole or not at all.
  */
 import { isSameBytes } from '../../../../crdts/encoding/bytes.ts';
 import { longForm } from '../../../../crdts/engine/dot-group.ts';

@@ -13,7 +13,7 @@
  *     hearsay 4    the same, once a large counter is split (crdts/engine/large-counters.ts)
  *     hearsay 5    the same, once spaces are enabled (src/core/spaces/keys.ts)
  *     hearsay 6    the same, once the number of copies has changed: holder lists then name it
- *     hearsay 7    all of that in the packed layout (../../../../crdts/packed/packed-store.ts), without spaces
+ *     hearsay 7    all of that in the packed layout (crdts/packed/packed-store.ts), without spaces
  *     hearsay 8    the same, once spaces are enabled, which a salvage must know
  *     hearsay 9    like 7, but it may have entries that release 0.6.0 would misread
  *     hearsay 10   the same, once spaces are enabled

@@ -1,6 +1,6 @@
 /**
- * Migrates a store of formats 1 to 6 (../lmdb/format.ts) to the packed layout. Those formats have one entry per record,
- * and the long form of the dot index's groups. The first open for writing runs this step, so no other code writes them.
+ * Migrates a store of formats 1 to 6 (../lmdb/format.ts) to the packed layout. Those formats have one entry per record.
+ * The first open for writing runs this step, so no other code writes them.
  *
  * The entries of the data file and of its write-ahead log are packed into a new file, which is read back and compared,
  * and then replaces the original (../lmdb/rewrite.ts). The original is only read. After a kill or an error the store is

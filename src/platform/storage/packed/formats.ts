@@ -1,6 +1,5 @@
 /**
- * The store formats (../lmdb/format.ts) that have the packed layout. The layout applies to two kinds of key: the records
- * of a map, and the groups of the dot index. crdts/engine/key-layout.ts recognises both.
+ * The store formats (../lmdb/format.ts) that have the packed layout. crdts/packed/packed-store.ts describes it.
  */
 
 export const PLAIN_FORMAT = 'hearsay 9';

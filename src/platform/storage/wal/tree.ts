@@ -13,7 +13,7 @@ import type { Entry } from '../../../../crdts/ordered/overlay.ts';
 
 export interface Tree extends Pick<OrderedStore, 'get' | 'range'> {
   /**
-   * True if the entries have the layout of ../../../../crdts/packed/packed-store.ts, as in every store that is open for writing. The
+   * True if the entries have the layout of crdts/packed/packed-store.ts, as in every store that is open for writing. The
    * tree itself stores them as it gets them.
    */
   readonly isPacked: boolean;

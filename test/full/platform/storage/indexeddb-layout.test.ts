@@ -3,6 +3,7 @@ import 'fake-indexeddb/auto';
 import { afterEach, expect, test, vi } from 'vitest';
 import { actorFrom } from '../../../../crdts/causality/dot.ts';
 import { type Edit, Engine, PATHS_END } from '../../../../crdts/engine/engine.ts';
+import { EMPTY_RECORD } from '../../../../crdts/records/record.ts';
 import { editOf, editsOfInsert } from '../../../../crdts/rows/row-layout.ts';
 import { registerValue } from '../../../../crdts/types/register.ts';
 import { Mirror } from '../../../../src/browser/follower/mirror.ts';
@@ -95,4 +96,27 @@ test('a follower tab reads on across the migration, and hears only of the fields
   expect(changes).toEqual([null, null, changed, changed, changed]);
   mirror.close();
   await next.close();
+});
+
+test('a follower tab announces a loose record while it can still be read', async () => {
+  const name = `layout ${++count}`;
+  const storage = await openIndexedDb({ name });
+  const engine = await write(
+    storage,
+    [0, 1].flatMap((id) => editsOfInsert(mapOf(id), 'a', [title('x'.repeat(900))])),
+  );
+  const mirror = new Mirror({ name }, () => {});
+  await mirror.catchUp();
+  const loose = `${mapOf(0)}0title\0r`;
+  const dotCounts: number[] = [];
+  Object.assign(mirror.engine.store, {
+    changing: (key: string) => key.endsWith(loose) && dotCounts.push(mirror.entries(loose).length),
+  });
+  // The frame then has the pack before its loose record.
+  for (const path of [`${mapOf(0)}0id\0r`, `${mapOf(1)}0id\0r`, loose]) engine.restore(path, EMPTY_RECORD);
+  await storage.commit();
+  await mirror.catchUp();
+  expect([dotCounts[0], mirror.entries(loose)]).toEqual([1, []]);
+  mirror.close();
+  await storage.close();
 });

@@ -18,6 +18,7 @@ import { bytesOf, decodePack } from '../../../../crdts/packed/pack.ts';
 import { PackedStore } from '../../../../crdts/packed/packed-store.ts';
 import { editedFlagOf } from '../../../../src/core/schema/row-changes.ts';
 import { StoredSet } from '../../../../src/app/collections/indexes/stored-set.ts';
+import { accessOf } from '../../../../src/api/access/contract.ts';
 import { Random } from '../../../../src/testing/kit/random.ts';
 import { runs, SEED } from '../../../support/effort.ts';
 import { afterEachTidy, codeThrown, later, openStore, temporaryDir, until } from '../../../support/stores.ts';
@@ -213,6 +214,20 @@ test('a row is indexed once when it is inserted, and again only if an indexed fi
   }
   expect(counts).toEqual([1, 1, 2]);
   expect(tasks.count({ where: { rank: 3 } }).get()).toBe(1);
+});
+
+test('a row that is written field by field is indexed only when it is whole', async () => {
+  const store = await openStore({ dir: temporaryDir() });
+  const tasks = collection(store, TASKS);
+  await tasks.insert({ id: 'first' });
+  await until(() => tasks.query({ where: { rank: 0 } }).get().length === 1);
+  await store.flush();
+  const setEntries = vi.spyOn(StoredSet.prototype, 'setEntries');
+  later(() => setEntries.mockRestore());
+  const edits = editsOfInsert('0tasks/a\0m', 'a', [{ field: 'rank', type: 'register', op: 'set', value: 7 }]);
+  await Promise.all(edits.map((edit) => accessOf(store).write([edit])));
+  expect(setEntries.mock.calls.filter(([name]) => name === 'a')).toHaveLength(1);
+  expect(tasks.count({ where: { rank: 7 } }).get()).toBe(1);
 });
 
 test('a batch of updates decodes each row once', async () => {
