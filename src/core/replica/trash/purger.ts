@@ -466,14 +466,12 @@ export class Purger {
         ?.deletions.find((each) => each.id === id && (each.parent ?? key) === (parent ?? key));
     const deletion = find();
     if (deletion === undefined) return;
-    const edits: Edit[] = [];
     let count = 0;
-    // A small row goes in one step and one write. Once its `id` is gone, nothing can bring back a large one.
+    // A small row goes in one step. Once its `id` is gone, nothing can bring back a large one.
     for (const edit of this.#erasuresOf(key, deletion)) {
-      edits.push(edit);
-      if (++count > STEP_WORK) yield this.#write(edits.splice(0));
+      this.#write([edit]);
+      if (++count > STEP_WORK) yield;
     }
-    this.#write(edits);
     const rest = removesMark ? find() : undefined;
     if (rest !== undefined) {
       this.#write([removeMarks(key, [rest])]);
