@@ -32,8 +32,9 @@ test('scans in both directions, between and during writes, lose no record', () =
       let count = 0;
       for (const _ of blanks.scan(read, isBlank, start, end, reverse)) {
         if (++count > limit) break;
-        const [path, entries] = (count % 10 === 0 && left.pop()) || [];
-        if (path === undefined) continue;
+        const write = count % 10 === 0 ? left.pop() : undefined;
+        if (write === undefined) continue;
+        const [path, entries] = write;
         records.set(path, entries);
         if (entries.length > 0) blanks.forget(path);
       }

@@ -31,7 +31,7 @@ class ManualReplica extends Replica {
     const store = host.write.bind(host);
     // The plain replica knows nothing of the marks of deleted rows.
     const entries: ReadableRecords['entries'] = (path) => new CoveredRecords(stored).entries(path);
-    const scan: ReadableRecords['scan'] = (...range) => new CoveredRecords(stored).scan(...range);
+    const scan: ReadableRecords['scan'] = (start, end, reverse) => new CoveredRecords(stored).scan(start, end, reverse);
     const apply = (edits: readonly Edit[]): void => {
       for (const edit of edits) store([new CoveredRecords(stored).coverAt(edit.path)?.spare(edit) ?? edit]);
     };

@@ -85,7 +85,7 @@ describe('the packed layout', () => {
       causalContext: fc.option(number),
     });
     const value = fc.oneof(
-      record.map((each) => bytesOf(each as StoredRecord)),
+      record.map((each) => bytesOf(each as unknown as StoredRecord)),
       small.map((bytes) => Uint8Array.from(bytes)),
     );
     fc.assert(

@@ -196,7 +196,7 @@ test('a row is indexed once when it is inserted, and again only if an indexed fi
   const store = await openStore({ dir: temporaryDir() });
   const tasks = collection(
     store,
-    defineCollection('tasks', { title: '', rank: 0 }, { indexes: [['rank']], ordered: true }),
+    defineCollection('tasks', { title: '', rank: 0 }, { indexes: [['rank']], isOrdered: true }),
   );
   await tasks.insert({ id: 'first' });
   await until(() => tasks.query({ where: { rank: 0 } }).get().length === 1);

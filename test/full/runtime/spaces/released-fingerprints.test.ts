@@ -116,9 +116,8 @@ describe.skipIf(!hasRelease(PREVIOUS))(`the fingerprint beside ${PREVIOUS}`, () 
     await alone.close();
     const a = await openMember({ key, dir: dirA });
     const b = await openMember({ key, dir: dirB }, [a]);
-    await eventually(
-      () => expect([b.status().fingerprintVersion, b.register('drink').get()]).toEqual([2, 'green tea']),
-      30_000,
+    await eventually(() =>
+      expect([b.status().fingerprintVersion, b.register('drink').get()]).toEqual([2, 'green tea']),
     );
     expect(await findingsOf(b)).toEqual([]);
   }, 60_000);

@@ -165,7 +165,7 @@ describe("a copy's store", () => {
           else if (action === 'delete') for (const each of [store, model]) each.delete(at);
           else if (action === 'flush') {
             store.prefix = prefixOfCopy(copy);
-            store.flush(shared);
+            store.flush();
             flushed = new Map(model);
           } else {
             store.discard();
