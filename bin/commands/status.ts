@@ -138,7 +138,7 @@ function factsOf(status: StatusWithUsage, isVerbose: boolean): (readonly [string
     ['node', `${oneLine(status.name)} (${status.node}), ${status.role}${selfText(self)}${release}`],
     ['cluster', status.cluster ?? 'none yet: it joins the cluster of the first node it connects to'],
     ['data', `${storage.kind}${storage.dir === null ? '' : ` in ${oneLine(storage.dir)}`}`],
-    ...sizeFacts(status.usage),
+    ...sizeFacts(status),
     ['contents', `${status.fingerprint} (fingerprint: the same on nodes that are in sync)`],
     ...(status.sync === null ? [] : [['sync', syncText(status, oneLine) + readinessText(status)] as const]),
     ...freshnessFacts(status),
@@ -168,10 +168,11 @@ const FRESH_MS = 5_000;
 /** A smaller saving is not shown. */
 const RECLAIMABLE_BYTES_MIN = 10_000_000;
 
-function sizeFacts(usage: Usage | undefined): (readonly [string, string])[] {
+function sizeFacts({ usage, spaces, device }: StatusWithUsage): (readonly [string, string])[] {
   if (usage === undefined || usage.keys === null) return [];
   const { keys, countedMs, diskBytes, reclaimableBytes } = usage;
-  const count = `${keys.toLocaleString('en-US')} ${keys === 1 ? 'key' : 'keys'}`;
+  const where = (spaces?.local.stored ?? 0) + (device?.spaces ?? 0) > 0 ? ' in the default space' : '';
+  const count = `${keys.toLocaleString('en-US')} ${keys === 1 ? 'key' : 'keys'}${where}`;
   const ageMs = Date.now() - (countedMs ?? 0);
   const age = ageMs < FRESH_MS ? '' : ` (counted ${secondsText(ageMs / 1_000)} ago)`;
   const unfinished = keys === 0 ? 'keys not counted yet' : `at least ${count} (the count is incomplete)`;

@@ -83,7 +83,7 @@ export const HINTS: Readonly<Record<string, string>> = {
   NotPermitted:
     "Get the required mode and prefix. Rights come from the token or, in a space, from the app's authorize function.",
   WriteRefused:
-    'Write rules apply to the owner and to admin tokens too. Pass --token-file with a token from "hearsay token issue" for a user whom they allow, or write from the code of the server.',
+    'Correct the write. If only certain users may make it, pass --token-file with a token from "hearsay token issue", or write from the code of the server. Write rules apply to the owner and to admin tokens too.',
   NotRemoved:
     'Start the node without --rejoin. If it was removed while it was off, it then says so, and --rejoin works.',
   DependencyMissing: 'Install the package next to hearsay.',
