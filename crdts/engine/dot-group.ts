@@ -2,7 +2,7 @@
  * The bytes of one group of the dot index (dot-index.ts). A group lists the paths of up to 16 dots. A path mostly starts
  * like the one before it, which is in the same row, so each dot has only:
  *
- *     place      `LISTED` + the dot's index in the group, + `IS_REGISTER` if the path ends with a register's type, which is left out
+ *     place      `LISTED` + the dot's index in the group, + `IS_REGISTER` if a register's type is left out at the end of the path
  *     shared     how many bytes its path shares with the start of the path before it
  *     rest       the other bytes, with their length
  *

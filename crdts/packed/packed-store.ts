@@ -232,7 +232,7 @@ export class PackedStore implements OrderedStore {
     held.isRecent = true;
   }
 
-  /** A new row is indexed at once. Keeping its records until the batch closes would only burden the garbage collector. */
+  /** A whole new row is indexed at once. Keeping its records until the batch closes would only burden the garbage collector. */
   #release(held: Held): void {
     if (held.isRecent) this.#recent.delete(held.key);
   }

@@ -73,7 +73,7 @@ function inOrder([oldest, ...newer]: readonly Pending[]): Iterable<Entry> {
 /**
  * Fills LMDB's pages. LMDB splits a full page in the middle, so ascending inserts would leave each page half empty. Here
  * three of five entries make those pages, and the other two then fill them to about five sixths. A larger second pass
- * would split many of them again.
+ * would split many of them again. Of entries above `TINY_ENTRY_BYTES_MAX`, two of three come first.
  */
 function* inTwoPasses(entries: Iterable<Entry>): Generator<Entry, void> {
   const later: Entry[] = [];
