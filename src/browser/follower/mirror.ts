@@ -158,7 +158,7 @@ export class Mirror {
   #load(number: number, bytes: Uint8Array): void {
     refuseUnless(this.#hasLayoutOf(bytes), 'the layout of a frame');
     this.#memory.seen.changing?.('');
-    this.#log.load(number, bytes, this.#memory);
+    this.#memory.applyFrame((store) => this.#log.load(number, bytes, store));
   }
 
   /** Reads the missing frames from the database. Throws `StorageFailed`, `StorageCleared` or `FormatTooNew`. */

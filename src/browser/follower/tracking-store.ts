@@ -41,19 +41,21 @@ export class TrackingStore extends LoadedStore {
     this.seen = this.#packed = new PackedStore(this);
   }
 
-  override put(key: Key, value: Uint8Array): void {
-    this.#change([key, this.get(key), value], () => super.put(key, value));
-  }
-
-  override delete(key: Key): void {
-    this.#change([key, this.get(key), undefined], () => super.delete(key));
-  }
-
-  #change(entry: Change, apply: () => void): void {
-    if (!isChange(entry)) return;
-    const changes = this.#packed && mapKeyOf(entry[0]) === entry[0] ? this.#changesInPack(entry) : [entry];
+  /**
+   * Applies what `write` puts and deletes. All of it is announced first, because how a record reads depends on other keys,
+   * such as the index of marks.
+   */
+  applyFrame(write: (store: Pick<OrderedStore, 'put' | 'delete'>) => void): void {
+    const written = new Map<Key, Uint8Array | undefined>();
+    write({ put: (key, value) => void written.set(key, value), delete: (key) => void written.set(key, undefined) });
+    const entries = Array.from(written, ([key, value]): Change => [key, this.get(key), value]).filter(isChange);
+    const changes = entries.flatMap((entry) =>
+      this.#packed && mapKeyOf(entry[0]) === entry[0] ? this.#changesInPack(entry) : [entry],
+    );
     for (const [key, , after] of changes) this.seen.changing?.(key, after);
-    apply();
+    for (const [key, , after] of entries)
+      if (after === undefined) this.delete(key);
+      else this.put(key, after);
     this.#packed?.forget();
     for (const change of changes) this.#note(change);
   }
@@ -61,7 +63,7 @@ export class TrackingStore extends LoadedStore {
   #changesInPack([map, ...versions]: Change): Change[] {
     const [before, after] = versions.map((bytes) => bytes && decodePack(bytes));
     const [had, has] = [recordsOf(map, before), recordsOf(map, after)];
-    // The frame may delete the loose records only later, but they are hidden from now on.
+    // A later frame may delete the loose records, but they are hidden from now on.
     if (before?.hasLoose && !after?.hasLoose)
       for (const [key, value] of this.range(`${map}\0`, endOfKeys(map))) had.set(key, value);
     const keys = new Set([...had.keys(), ...has.keys()]);

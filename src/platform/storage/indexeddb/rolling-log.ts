@@ -214,7 +214,7 @@ export class RollingLog {
    * Replays the next frame into `store`. Call `loaded` after the last one. Throws `Malformed` if a frame is missing or
    * corrupt.
    */
-  load(number: number, bytes: Uint8Array, store: OrderedStore): void {
+  load(number: number, bytes: Uint8Array, store: Pick<OrderedStore, 'put' | 'delete'>): void {
     // Copy the value, because a view would keep the whole frame in memory.
     readEntries(this.#begin(number, bytes), (key, value) =>
       value ? store.put(key, copyOf(value)) : store.delete(key),
