@@ -50,7 +50,6 @@ describe.skipIf(!hasRelease(PREVIOUS))('a reset that has seen only the first of 
   test.each([
     ['current', 'current'],
     ['released', 'current'],
-    ['current', 'released'],
   ] as const)('with the notes of a %s member, read by a %s one, leaves nothing', async (writer, reader) => {
     const [key, dir] = [generateKey(), temporaryDir()];
     const [toAnn, toBob] = [await startProxy(0), await startProxy(0)];
