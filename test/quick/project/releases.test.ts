@@ -1,4 +1,4 @@
-/** Holds the manual and the changelog to test/fixtures/releases.json, the one list of released commits. */
+/** Holds the changelog to test/fixtures/releases.json, the one list of released commits. */
 import { RELEASE } from '../../../src/runtime/options/release.ts';
 import { expect, test } from 'vitest';
 import RELEASED from '../../fixtures/releases.json' with { type: 'json' };
@@ -9,8 +9,8 @@ const released = Object.entries(RELEASED).map(([name, commit]) => ({ name, commi
 // A commit cannot name itself, so the current version may have none yet.
 const newestFirst = [...released, ...(version in RELEASED ? [] : [{ name: version, commit: '' }])].toReversed();
 
-test('the manual lists each release with its commit', () => {
-  const [table = ''] = /^\| release +\| commit .*(\n\|.*)+/m.exec(textAt('docs/lan/UPGRADING.md')) ?? [];
+test('the changelog lists each release with its commit', () => {
+  const [table = ''] = /^\| release +\| commit .*(\n\|.*)+/m.exec(textAt('CHANGELOG.md')) ?? [];
   const rows = Array.from(table.matchAll(/^\| (\d\S*) +\| (?:`(\w+)`)?/gm), ([, name, commit = '']) => ({
     name,
     commit,
@@ -18,9 +18,9 @@ test('the manual lists each release with its commit', () => {
   expect(rows).toEqual(newestFirst);
 });
 
-test('the changelog has a section for each release', () => {
+test('the changelog has a section for this release and the previous one', () => {
   const sections = Array.from(textAt('CHANGELOG.md').matchAll(/^## (\d.*)/gm), ([, name]) => name);
-  expect(sections).toEqual(newestFirst.map(({ name }) => name));
+  expect(sections).toEqual(newestFirst.slice(0, 2).map(({ name }) => name));
 });
 
 test('a node states the version of the package to its peers', () => {

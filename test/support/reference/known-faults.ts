@@ -1,17 +1,15 @@
-/** Reads the entries of the known faults from the manual. */
+/** Reads the entries of the known faults. */
 import { readFileSync } from 'node:fs';
 
 export const KNOWN_FAULTS = 'docs/reference/KNOWN-FAULTS.md';
-/** The pages share one series of ids. */
-export const FAULT_PAGES = [KNOWN_FAULTS, 'docs/reference/LIMITS.md', 'docs/lan/UPGRADING.md'];
+/** Has the entries of the rare faults. The manual has only their symptoms. */
+export const RARE_FAULTS = 'test/RARE-FAULTS.md';
 
 /** An attribute is undefined if the entry lacks it. */
 export interface ListedFault {
-  readonly page: string;
   readonly id: string | undefined;
   readonly anchor: string | undefined;
-  /** In lower case. It is the entry's section in `KNOWN_FAULTS`, or a link to that section if the entry is elsewhere. */
-  readonly root: string;
+  readonly symptom: string | undefined;
   readonly severity: string | undefined;
   readonly likelihood: string | undefined;
   /** The heading above the entry. */
@@ -22,23 +20,20 @@ export interface ListedFault {
 /** `path` starts at the repository's root. */
 export const textAt = (path: string): string => readFileSync(new URL(`../../../${path}`, import.meta.url), 'utf8');
 
-export const listedFaults = (): ListedFault[] => FAULT_PAGES.flatMap((page) => faultsIn(page, textAt(page)));
+/** The faults as the manual lists them. */
+export const listedFaults = (): ListedFault[] => faultsIn(KNOWN_FAULTS);
 
-/** Every list item of `KNOWN_FAULTS` is an entry. On the other pages, it is one if it has an anchor or a workaround. */
-function faultsIn(page: string, markdown: string): ListedFault[] {
-  return markdown.split(/^#{2,3} /m).flatMap((body) => {
-    const [section = ''] = body.split('\n', 1);
-    return Array.from(body.matchAll(/^- .*(?:\n+ {2}.*)*/gm), ([text]) => text)
-      .filter((text) => page === KNOWN_FAULTS || /<a id=|_Workaround:_/.test(text))
-      .map((text) => ({
-        page,
-        id: /^- (?:<a .*?<\/a>)?\*\*(F[1-9]\d*)\. /.exec(text)?.[1],
-        anchor: /^- <a id="(\w+)"><\/a>/.exec(text)?.[1],
-        root: (/_Root:_ \[(.*?)\]/.exec(text)?.[1] ?? section).toLowerCase(),
-        severity: /_Severity:_ (.*?)\./.exec(text)?.[1],
-        likelihood: /_Likelihood:_ (.*?)\./.exec(text)?.[1],
-        section,
-        text,
-      }));
-  });
+/** Every list item of the page is an entry. */
+export function faultsIn(page: string): ListedFault[] {
+  return textAt(page)
+    .split(/^#{2,3} /m)
+    .flatMap((body) => {
+      const [section = ''] = body.split('\n', 1);
+      return Array.from(body.matchAll(/^- .*(?:\n+ {2}.*)*/gm), ([text]) => {
+        const [, anchor, id, symptom] =
+          /^- <a id="(\w+)"><\/a>(?:\*\*)?(F[1-9]\d*)\. (.*?)\.?(?:\*\*|$)/m.exec(text) ?? [];
+        const [severity, likelihood] = [/_Severity:_ (.*?)\./, /_Likelihood:_ (.*?)\./].map((of) => of.exec(text)?.[1]);
+        return { id, anchor, symptom, severity, likelihood, section, text };
+      });
+    });
 }
