@@ -1,4 +1,4 @@
-/** The laws that `testApp` checks. docs/internals/TESTING.md describes their oracles. */
+/** The laws that `testApp` checks. docs/testing/TEST-APP.md introduces them. */
 import type { FaultId } from '../kit/excuses.ts';
 import { SimulationFailure } from '../kit/failure.ts';
 

@@ -3,7 +3,7 @@
  *
  * A check that would fail, and finds that a known fault can explain the result, counts `excuseOf(id)` instead. The count
  * travels with the run's other counts, and `excusedIn` collects it for the report. Ask for the excuse last: a result that is
- * right anyway must not count. docs/internals/TESTING.md lists the excuses.
+ * right anyway must not count. See docs/internals/TESTING.md.
  */
 
 /** The faults that checks may excuse. A test requires an entry in the manual for each (docs/reference/KNOWN-FAULTS.md). */
