@@ -8,7 +8,7 @@
  * contain its dots yet.
  */
 import { Reader, type Writer } from '../encoding/bytes.ts';
-import { Clock, roughlyMinus } from '../causality/clock.ts';
+import { Clock, type DotSet, roughlyMinus } from '../causality/clock.ts';
 import { SplitRecord } from './large-counters.ts';
 import type { CausalContext, StoredRecord, SentRecord } from '../records/record.ts';
 import { SharedContexts } from './shared-contexts.ts';
@@ -159,3 +159,6 @@ export function sumOf(a: Clock | null, b: Clock | null): Clock | null {
   if (b !== null) sum.addAll(b);
   return sum;
 }
+
+/** The dots of both sets, without a copy. */
+export const union = (a: DotSet, b: DotSet): DotSet => ({ has: (actor, n) => a.has(actor, n) || b.has(actor, n) });

@@ -70,9 +70,9 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'EqualClocks',
     patches: [
       patch(
-        'crdts/engine/engine.ts',
-        '      this.leaveRow(row, records[at]?.path);\n    }\n  }',
-        '      this.leaveRow(row, records[at]?.path);\n    }\n    ahead.clone().forEach((actor, from, to) => this.learn(actor, from, to));\n  }',
+        'crdts/engine/receiver.ts',
+        '      this.#engine.leaveRow(row, records[at]?.path);\n    }\n  }',
+        '      this.#engine.leaveRow(row, records[at]?.path);\n    }\n    ahead.clone().forEach((actor, from, to) => this.#parts.learn(actor, from, to));\n  }',
       ),
     ],
   },
@@ -114,9 +114,9 @@ export const MUTANTS: readonly Mutant[] = [
     patches: [
       patch('crdts/records/record.ts', "dot.kind !== 'omitted' && ", ''),
       patch(
-        'crdts/engine/engine.ts',
-        "if (kind !== 'omitted') this.learn(actor, n, n + suffixes.length - 1);",
-        'if (kind.length > 0) this.learn(actor, n, n + suffixes.length - 1);',
+        'crdts/engine/receiver.ts',
+        "if (kind !== 'omitted') this.#parts.learn(actor, n, n + suffixes.length - 1);",
+        'if (kind.length > 0) this.#parts.learn(actor, n, n + suffixes.length - 1);',
       ),
       patch(
         'src/core/sync/flow/outbox.ts',

@@ -1,4 +1,5 @@
 /** The fingerprint changes its version once no member of the previous release is left. */
+import { spawnSync } from 'node:child_process';
 import { createWriteStream } from 'node:fs';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
@@ -8,6 +9,7 @@ import { openLmdb } from '../../../../src/platform/storage/lmdb/lmdb.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { allSettled, openMember, spacesOption } from '../../../support/features/spaces.ts';
 import { buildRelease, hasRelease, PREVIOUS } from '../../../support/releases/released.ts';
+import { smallDisk } from '../../../support/storage/small-disk.ts';
 import { afterEachTidy, later, openStore, temporaryDir } from '../../../support/stores.ts';
 
 afterEachTidy();
@@ -96,6 +98,44 @@ describe.skipIf(!hasRelease(PREVIOUS))(`the fingerprint beside ${PREVIOUS}`, () 
     await expect(released.restore({ dir: temporaryDir(), files })).rejects.toMatchObject({ code: 'FormatTooNew' });
     await store.close();
     await expect(openReleased(dir)).rejects.toMatchObject({ code: 'FormatTooNew' });
+  });
+
+  test('a rehash starts again after a kill', async () => {
+    const dir = temporaryDir();
+    const older = await openReleased(dir);
+    await fill(older, 20_000);
+    await older.close();
+    const program = `
+      const store = await (await import('hearsay')).open({ dir: process.argv[1], key: process.argv[2] });
+      await store.counter('runs').add(1);
+      (await import('node:fs')).writeSync(1, String(store.status().fingerprintVersion));
+      process.kill(process.pid, 'SIGKILL');`;
+    const killed = spawnSync(process.execPath, ['-e', program, '--input-type=module', dir, key.text()], {
+      encoding: 'utf8',
+    });
+    expect(killed).toMatchObject({ signal: 'SIGKILL', stdout: '1' });
+    const store = await openStore({ dir, key });
+    await eventually(() => expect(store.status().fingerprintVersion).toBe(2));
+    expect([store.counter('runs').get(), [...store.keys('key ')].length]).toEqual([1, 20_000]);
+    expect(await findingsOf(store)).toEqual([]);
+  });
+
+  test('a rehash that ends on a full disk is stored once there is room', async (context) => {
+    const disk = smallDisk(context);
+    const older = await openReleased(disk.dir);
+    await fill(older, 10_000);
+    await older.close();
+    const store = await openStore({ dir: disk.dir, key });
+    disk.fill();
+    expect(store.status().fingerprintVersion).toBe(1);
+    await expect(store.register('large').set(new Uint8Array(1_000_000))).rejects.toMatchObject({ code: 'StorageFull' });
+    await eventually(() => expect(store.status().fingerprintVersion).toBe(2));
+    disk.free();
+    await eventually(() => store.register('later').set(1));
+    await store.close();
+    const reopened = await openStore({ dir: disk.dir, key });
+    expect([reopened.status().fingerprintVersion, [...reopened.keys('key ')].length]).toEqual([2, 10_000]);
+    expect(await findingsOf(reopened)).toEqual([]);
   });
 
   test('a value that was corrupt before the upgrade is found, and repaired from a member with version 2', async () => {
