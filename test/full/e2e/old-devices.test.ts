@@ -83,7 +83,7 @@ function contentsOf(release: Release, kind: Kind, space: string): Contents {
       new: 'unsent',
       ...(space === '' && { last: 'unsent' }),
       // Row rules refuse an erasing delete. Without batches, they refuse only its removal of `id`.
-      deleted: has(release, 'batches') ? 'sent' : '',
+      ...(!has(release, 'marks') && { deleted: has(release, 'batches') ? 'sent' : '' }),
       // Each record is validated by itself, so only the title is refused.
       ...(!has(release, 'batches') && { unchecked: '' }),
     },
@@ -105,7 +105,7 @@ function refusedNowIn(release: Release, space: string): string[] {
   if (space === SPACES.unsent) return [];
   return [
     ...(has(release, 'undo') ? [`app/undone ${FORBIDDEN}`] : []),
-    'todos/deleted',
+    ...(has(release, 'marks') ? [] : ['todos/deleted']),
     `todos/unchecked ${FORBIDDEN}`,
   ];
 }

@@ -75,7 +75,7 @@ const THIRD = {
 
 /** What has come since the newest release, and so is in no folder yet: empty when a release is made. */
 const NEWER: { readonly messages: readonly Message['type'][]; readonly keySpaces: readonly string[] } = {
-  messages: ['keeping', 'held', 'given-up', 'rights-notes'],
+  messages: [],
   keySpaces: [],
 };
 

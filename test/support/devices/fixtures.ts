@@ -6,13 +6,15 @@ import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'n
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { gunzipSync, gzipSync } from 'node:zlib';
+import { RELEASE } from '../../../src/runtime/options/release.ts';
 import RELEASED from '../../fixtures/releases.json' with { type: 'json' };
 import type { SiteData } from './site-data.ts';
 
-export type Release = keyof typeof RELEASED;
+export type Release = keyof typeof RELEASED | typeof RELEASE;
 export type Kind = 'leaf' | 'page';
 
-export const RELEASES = Object.keys(RELEASED) as readonly Release[];
+/** Includes the current version, whose commit is listed only after its release. */
+export const RELEASES = [...new Set([...Object.keys(RELEASED), RELEASE])] as readonly Release[];
 
 /** The first release with each feature. */
 const SINCE = {
@@ -32,6 +34,8 @@ const SINCE = {
   /** An undo names the write that it reverts. */
   undo: '0.2.0',
   blocks: '0.3.0',
+  /** A delete writes a mark, and erases nothing. */
+  marks: '0.7.0',
 } as const satisfies Record<string, Release>;
 
 export const has = (release: Release, feature: keyof typeof SINCE): boolean =>

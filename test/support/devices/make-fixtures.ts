@@ -1,7 +1,9 @@
 /**
  * Writes the fixtures of one release's devices (fixtures.ts), with that release's own code. It needs Chromium.
  *
- *     npx tsx test/support/devices/make-fixtures.ts 0.6.0
+ *     npx tsx test/support/devices/make-fixtures.ts X.Y.Z
+ *
+ * For a version whose commit is not listed yet, that is the build of this checkout.
  *
  * The device works with a member of its release, and one write is refused. Then the member stops. The device goes on
  * working, and loses a right. In a browser, a follower tab is closed at last, with writes that are still pending.
@@ -14,7 +16,8 @@ import type { BrowserContext, Page } from 'playwright-core';
 import type * as Hearsay from '../../../src/index.ts';
 import type { OpenOptions } from '../../../src/index.ts';
 import { findBrowser, Profile, serveSite } from '../browser/browser.ts';
-import { buildRelease } from '../releases/released.ts';
+import RELEASED from '../../fixtures/releases.json' with { type: 'json' };
+import { buildIn, buildRelease, type Version } from '../releases/released.ts';
 import { FORBIDDEN, type Library } from './app.ts';
 import { type Device, deviceIn, entryPointsIn, leafOf, scriptOf } from './device.ts';
 import * as fixtures from './fixtures.ts';
@@ -24,7 +27,7 @@ import { readSiteData, type SiteData } from './site-data.ts';
 const release = process.argv[2] as Release;
 if (!fixtures.RELEASES.includes(release)) throw new Error(`Name one of ${fixtures.RELEASES.join(', ')}.`);
 const has = fixtures.has.bind(undefined, release);
-const build = buildRelease(release);
+const build = release in RELEASED ? buildRelease(release as Version) : buildIn();
 const library = await build.load<typeof Hearsay & Library>(...entryPointsIn(build.dir).keys());
 const scratch = mkdtempSync(join(tmpdir(), 'hearsay-devices-'));
 

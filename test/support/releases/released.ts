@@ -64,6 +64,11 @@ export function buildRelease(version: Version): Build {
     inputs.update(readFileSync(join(ROOT, file)));
   const dir = join(CACHE, `${COMMITS[version]}-${inputs.digest('hex').slice(0, 12)}`);
   if (!existsSync(dir)) publish(version, dir);
+  return buildIn(dir);
+}
+
+/** Returns the build that a checkout has, by default this one. */
+export function buildIn(dir = ROOT): Build {
   const urlOf = (name: string): string => pathToFileURL(createRequire(join(dir, 'package.json')).resolve(name)).href;
   return {
     dir,
