@@ -18,7 +18,7 @@ import { failure } from '../kit/failure.ts';
 const FIRST_PATH: Path = '\x02';
 
 export interface SessionPlatform {
-  /** False after a fault that sessions cannot detect (the known faults F134 and F135 in docs/reference/LIMITS.md). */
+  /** False after a fault that sessions cannot detect (the known faults F134 and F135 in docs/reference/KNOWN-FAULTS.md). */
   readonly isPromised: () => boolean;
   /** Whether a disk may have lost events of this record that no other replica had. It counts the excuse. */
   readonly excuses: (path: Path) => boolean;

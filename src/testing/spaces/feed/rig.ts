@@ -2,7 +2,7 @@
  * One feed in a simulated cluster: its hosts on the members, its consumers' shared storage, and the checks at the end.
  *
  * host.ts has the hosts and `HOME`, sink.ts the storage, and audit.ts the checks of what is delivered.
- * docs/internals/FEED.md explains sessions, and docs/reference/LIMITS.md lists the known fault F135.
+ * docs/internals/FEED.md explains sessions, and docs/reference/KNOWN-FAULTS.md lists the known fault F135.
  */
 import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { abortWith, unlessAborted } from '../../../platform/system/abort.ts';
