@@ -27,7 +27,8 @@ import { readSiteData, type SiteData } from './site-data.ts';
 const release = process.argv[2] as Release;
 if (!fixtures.RELEASES.includes(release)) throw new Error(`Name one of ${fixtures.RELEASES.join(', ')}.`);
 const has = fixtures.has.bind(undefined, release);
-const build = release in RELEASED ? buildRelease(release as Version) : buildIn();
+const version = release in RELEASED ? (release as Version) : undefined;
+const build = version === undefined ? buildIn() : buildRelease(version);
 const library = await build.load<typeof Hearsay & Library>(...entryPointsIn(build.dir).keys());
 const scratch = mkdtempSync(join(tmpdir(), 'hearsay-devices-'));
 
@@ -127,7 +128,7 @@ const hasBlocks = ({ databases }: SiteData): boolean =>
 
 async function makePage(): Promise<DeviceFixture> {
   let onHang = (): void => {};
-  const site = await serveSite(() => new Promise(() => onHang()), await scriptOf(release));
+  const site = await serveSite(() => new Promise(() => onHang()), await scriptOf(version));
   const profile = new Profile(findBrowser()!);
   const visit = async (browser: BrowserContext): Promise<Page> => {
     const page = await browser.newPage();
