@@ -106,7 +106,7 @@ describe.skipIf(!hasRelease(PREVIOUS))(`the fingerprint beside ${PREVIOUS}`, () 
     await fill(older, 20_000);
     await older.close();
     const program = `
-      const store = await (await import('hearsay')).open({ dir: process.argv[1], key: process.argv[2] });
+      const store = await (await import('hearsay')).open({ dir: process.argv[1], key: process.argv[2], durability: 'relaxed' });
       await store.counter('runs').add(1);
       (await import('node:fs')).writeSync(1, String(store.status().fingerprintVersion));
       process.kill(process.pid, 'SIGKILL');`;
@@ -128,7 +128,9 @@ describe.skipIf(!hasRelease(PREVIOUS))(`the fingerprint beside ${PREVIOUS}`, () 
     const store = await openStore({ dir: disk.dir, key });
     disk.fill();
     expect(store.status().fingerprintVersion).toBe(1);
-    await expect(store.register('large').set(new Uint8Array(1_000_000))).rejects.toMatchObject({ code: 'StorageFull' });
+    await expect(async () => store.register('large').set('x'.repeat(1_000_000))).rejects.toMatchObject({
+      code: 'StorageFull',
+    });
     await eventually(() => expect(store.status().fingerprintVersion).toBe(2));
     disk.free();
     await eventually(() => store.register('later').set(1));
