@@ -7,6 +7,7 @@ import type { LeafSpaces } from '../api/store/device/leaf-spaces.ts';
 import { leafFiles } from '../api/store/features/leaf-files.ts';
 import { LEAF_SPACES } from '../api/store/features/refusing.ts';
 import { type OpenedStore, openLocalStore } from '../api/store/local-store.ts';
+import { lockedIfOwned } from '../api/store/locked-store.ts';
 import type { Platform, StoreServices } from '../api/store/platform.ts';
 import type { SpaceContext } from '../api/store/space/context.ts';
 import { type SpacesFeature, Store, type StoreFeatures } from '../api/store/store.ts';
@@ -51,7 +52,7 @@ export async function open(options: OpenOptions): Promise<Store> {
   const store = await openOn(PAGE, options);
   const { name, storage } = checkOptions(options, null);
   if (storage === null && options.space === undefined) void resumeUploads(store, name);
-  return store;
+  return lockedIfOwned(store, options);
 }
 
 /** `testApp` passes a platform through which it watches the replicas. */

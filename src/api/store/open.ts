@@ -1,5 +1,6 @@
 /** `open` on Node. A user's compiler reads this file's types, and may not have Node's, so open-in.ts has the work. */
 import type { OpenOptions } from '../../runtime/options/options.ts';
+import { lockedIfOwned } from './locked-store.ts';
 import { NODE, openIn } from './open-in.ts';
 import type { Store } from './store.ts';
 
@@ -14,6 +15,6 @@ import type { Store } from './store.ts';
  * - conflict with the existing store: `ClusterMismatch`, `RoleChanged`, `SpaceMismatch`, `UserMismatch`;
  * - listening: `PortInUse`, `PortForbidden`, `AddressUnavailable`.
  */
-export function open(options: OpenOptions): Promise<Store> {
-  return openIn(NODE, options);
+export async function open(options: OpenOptions): Promise<Store> {
+  return lockedIfOwned(await openIn(NODE, options), options);
 }

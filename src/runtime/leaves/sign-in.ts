@@ -14,7 +14,6 @@
  * Invariants: the function is never called in a loop without backoff. A token of another user is never used.
  */
 import { writeRightsOf } from '../../core/cluster/grants.ts';
-import { decodeUtf8 } from '../../../crdts/encoding/bytes.ts';
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { OrderedStore } from '../../../crdts/ordered/store.ts';
 import { EXCHANGES_MAX, latestToken, linkTo } from '../../platform/auth/exchanged-tokens.ts';
@@ -28,9 +27,7 @@ import { backoffMs, withJitter } from '../../core/cluster/backoff.ts';
 import { type Node, now } from '../node/node.ts';
 import type { Config, TokenFunction } from '../options/options.ts';
 import { isJwtRefusal, redeemJwt } from './redeem-jwt.ts';
-
-/** In the key space of a leaf's own state (key-spaces.ts). */
-const KEY = 'h\0\0t';
+import { type Exchanges, KEY, type Saved, savedIn } from './saved-sign-in.ts';
 
 /** The pause after a call doubles between these, until a token works. Up to half of it is taken off at random. */
 const PAUSE_MS = { min: 1_000, max: 60_000 } as const;
@@ -70,24 +67,6 @@ export interface SignInStatus {
   /** The key prefixes that the latest token may read, and those that it may write. They are known offline too. */
   readonly read: readonly string[];
   readonly write: readonly string[];
-}
-
-/** It is stored as JSON under `KEY`, so its field names and those of `Exchanges` must not change. */
-interface Saved {
-  readonly user?: string | undefined;
-  readonly claims?: TokenClaims | undefined;
-  readonly exchanges?: Exchanges | undefined;
-}
-
-/** The encrypted successors of the token with this id. exchanged-tokens.ts calls them *links*. */
-interface Exchanges {
-  readonly id: string;
-  readonly links: readonly string[];
-}
-
-function savedIn(storage: OrderedStore): Saved {
-  const bytes = storage.get(KEY);
-  return bytes === undefined ? {} : (JSON.parse(decodeUtf8(bytes)) as Saved);
 }
 
 /** Returns the one user that the store and `named` agree on, if any. Throws `UserMismatch`. */

@@ -96,7 +96,7 @@ export interface OpenOptions {
   /**
    * Leaves only: the user who is signed in, as in the token's claim `user`. A store belongs to the first user that this
    * option or a token names, and throws `UserMismatch` for any other. A token function requires it, unless the store is in
-   * memory: `open` has no token to check then.
+   * memory: `open` has no token to check then. With neither `user` nor a token, a user's store opens only to be destroyed.
    */
   readonly user?: string | undefined;
   /**

@@ -106,6 +106,19 @@ test("another user's tab is refused, and the open tabs keep working", async () =
   for (const options of others) await expect(newTab(options)).rejects.toMatchObject({ code: 'UserMismatch' });
 });
 
+test('a tab without a token sees the data only while another tab is signed in, and can destroy it', async () => {
+  const { newTab, traces } = await setUp();
+  const tabs = [await newTab({ token: tokenOf('a') })];
+  await tabs[0]!.register('a/diary').set('private');
+  tabs.push(await newTab({}));
+  expect([...tabs[1]!.keys()]).toEqual(['a/diary']);
+  for (const tab of tabs.toReversed()) await tab.close();
+  const [leader, follower] = [await newTab({}), await newTab({})];
+  for (const tab of [leader, follower]) expect(codeThrown(() => live(tab, 'a/'))).toBe('UserMismatch');
+  await follower.destroy({ isForced: true });
+  expect(await traces()).toEqual([]);
+});
+
 describe.each([0, 1])('destroy in tab %i', (index) => {
   test('empties all tabs and the disk, and the next user starts afresh', async () => {
     const { name, newTab, traces } = await setUp();

@@ -230,6 +230,20 @@ test('a store keeps the claims and the user of its token, but not the token', as
   expect(codeThrown(() => offline.register('b/k').set(1))).toBe('OutsideInterests');
 });
 
+test("without a token or user, a user's store can only be destroyed", async () => {
+  const dir = temporaryDir();
+  const first = await openLeaf({ dir, token: tokenOf('a') });
+  await first.register('a/diary').set('private');
+  await first.close();
+  await expect(openLeaf({ dir, listen: { port: 0 } })).rejects.toMatchObject({ code: 'UserMismatch' });
+  const store = await openLeaf({ dir });
+  const uses = [() => [...store.keys()], () => live(store, 'a/'), () => store.on('destroyed', () => {}).space('x')];
+  for (const use of uses) expect(codeThrown(use)).toBe('UserMismatch');
+  await expect(store.destroy()).rejects.toMatchObject({ code: 'WritesUnsent' });
+  await store.destroy({ isForced: true });
+  expect(readdirSync(dir)).toEqual([]);
+});
+
 test('a store without a user does not show what the next token does not cover', async () => {
   const dir = temporaryDir();
   const first = await openLeaf({ dir, token: namelessOf('a') });
