@@ -122,8 +122,6 @@ export class PageSpaces implements SpacesOfTab {
   }
 
   async #release(use: Use): Promise<void> {
-    // A user who attaches a file and goes to another screen expects it to be stored.
-    while (use.copy?.isUsable && use.copy.tabs.unwritten.isRunning) await use.copy.tabs.unwritten.nextChange();
     // The copy's last writes need a leader. In a stall, they outlast the handle.
     if (use.copy?.tabs.hasPending) await use.copy.tabs.flush().catch(() => {});
     if (use.copy !== undefined) await this.#copies.release(use.copy);

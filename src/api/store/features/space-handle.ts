@@ -230,7 +230,14 @@ class HandleBackend implements SpaceBackend, HandleState {
       if (!hasCode(error, ['StorageClosed'])) throw error;
     } finally {
       for (const name of this.#forwarders.keys()) this.#stopForwarding(name);
-      this.#release();
+      void this.#releaseAfterPuts();
     }
+  }
+
+  /** A user who attaches a file and goes to another screen expects it to be stored, so its copy stays loaded until then. */
+  async #releaseAfterPuts(): Promise<void> {
+    const unwritten = this.host.context?.unwritten;
+    while (unwritten?.isRunning && !this.#copy.space.isOver) await unwritten.nextChange();
+    this.#release();
   }
 }

@@ -7,6 +7,7 @@ import { pipeline } from 'node:stream/promises';
 import { describe, expect, test } from 'vitest';
 import { WebSocket } from 'ws';
 import { encodeValue } from '../../../../crdts/types/register.ts';
+import { TURNS_MAX } from '../../../../src/api/store/device/background.ts';
 import { FileConnection } from '../../../../src/app/files/connection.ts';
 import { filesOf } from '../../../../src/app/files/index.ts';
 import { undoHistory } from '../../../../src/app/live/index.ts';
@@ -185,6 +186,19 @@ describe('[FILES] in a space', () => {
       const made: FileConnection = new FileConnection({ ...parts, closed: () => resolve(made) });
     });
     await expect(connection.ask({} as FileRequest)).rejects.toThrow('idle');
+  });
+
+  test('a running put keeps the spaces of a leaf loaded after their handles have closed', async () => {
+    const member = await openMember({ key });
+    await member.spaces.enable();
+    const token = tokenFor();
+    const leaf = await openStore({ storage: 'memory', role: 'leaf', join: [member.address as string], token });
+    await leaf.pauseSync();
+    const puts: PromiseLike<unknown>[] = [];
+    for (const name of NAMES.slice(0, TURNS_MAX + 1))
+      await inSpace(leaf, name, (space) => void puts.push(outcomeOf(filesOf(space).put('a', BYTES, WAIT))));
+    await leaf.resumeSync();
+    expect(new Set(await Promise.all(puts))).toEqual(new Set(['ok']));
   });
 
   test('come back with an undo, also after the member that received them has left', async () => {
