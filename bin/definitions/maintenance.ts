@@ -223,7 +223,7 @@ file is kept as FILE.earlier.`,
     .option('--stocktake', 'also set the stocks that exist to the amounts in the file')
     .option('--allow-shortfall', 'let the stocks in the file accept sales that have already happened')
     .option('--without-quorum', 'create and recount stocks although too few members are connected')
-    .option('--restart-stocks', 'create a deleted stock again although devices have shares of it')
+    .option('--restart-stocks', 'create a deleted stock again although devices may still sell from it')
     .option('--counter <column>', 'load this column as counters; repeatable', collect)
     .option(
       '--lookup <reference=field>',

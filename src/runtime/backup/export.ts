@@ -160,9 +160,13 @@ class Stocks {
     this.#lastMap = map;
     const { key, fields } = parsePath(flag);
     try {
-      const { amount, allowsShortfall } = new Ledger(this.#source, map);
+      const { amount, allowsShortfall, shortfall } = new Ledger(this.#source, map);
       const place = { key, ...(fields.length > 1 && { fields: fields.slice(0, -1) }) };
-      return [{ ...place, type: 'stock', value: plain(amount), ...(allowsShortfall && { allowsShortfall }) }];
+      const short = {
+        ...(allowsShortfall && { allowsShortfall }),
+        ...(shortfall > 0n && { shortfall: Number(shortfall) }),
+      };
+      return [{ ...place, type: 'stock', value: plain(amount), ...short }];
     } catch (error) {
       if (!isCorruptionError(error)) throw error;
       this.corrupt.push(flag);

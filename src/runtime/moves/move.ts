@@ -358,10 +358,10 @@ class Step {
         return source.node.write(spends.flatMap(({ edits }) => edits ?? []));
       });
       await source.replicated(quorum);
-      const carried = remaining().map((stock) => ({ stock, amount: stock.carried }));
+      const carried = remaining().map((stock) => ({ stock, load: stock.load }));
       await hosts.target.batch(() => carried.forEach(({ stock }) => stock.deliver()));
       await target.replicated(quorum);
-      const settled = carried.map(({ stock, amount }) => ({ stock, ...stock.settle(amount) }));
+      const settled = carried.map(({ stock, load }) => ({ stock, ...stock.settle(load) }));
       for (const { stock, isClosed } of settled) if (!isClosed) this.#left.set(stock.record, 'changed');
       await source.node.write(settled.flatMap(({ edits }) => edits));
       await source.replicated(quorum);

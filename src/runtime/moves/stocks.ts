@@ -8,6 +8,9 @@
  *
  * The receipt is all that the carrier has ever delivered, so a repeated move adds only the rest. After an interruption,
  * the source shows the amount as the carrier's share, which nobody can take or reclaim: the target may have it already.
+ *
+ * A shortfall moves the other way round: it is taken from the target, with a receipt of its own, and the carrier then adds it
+ * to the source.
  */
 import { randomUUID } from 'node:crypto';
 import type { Edit } from '../../../crdts/engine/engine.ts';
@@ -33,6 +36,9 @@ import type { Need } from '../../core/replica/stock/escrow-requests.ts';
 import { hashOf } from '../files/records.ts';
 import type { ConflictOptions, SourceRecord } from './plan.ts';
 
+/** Follows the path of a receipt in that of the shortfall's. */
+const SHORTFALL = '-';
+
 /** The hosts of the two spaces, and the name of the target. */
 export interface StockHosts {
   readonly source: Host<unknown>;
@@ -47,6 +53,12 @@ export interface StockHosts {
     ): Promise<unknown>;
     done(id: string): void;
   };
+}
+
+/** What the source had for the target at one moment. At most one of the two is positive. */
+export interface Load {
+  readonly amount: bigint;
+  readonly shortfall: bigint;
 }
 
 /** The move of one generation of a stock (stock-ledger.ts). `record` is its flag. Each method reads the spaces anew. */
@@ -105,21 +117,34 @@ export class StockMove {
     if (winner !== 'target' && (amount > 0 || receipts.length === 0))
       new StockHandle(target, this.#targetMap).add(amount);
     if (winner !== 'target' && this.#ledger.allowsShortfall) new StockHandle(target, this.#targetMap).allowShortfall();
+    // An addition to the source may have covered a shortfall that an interrupted move had delivered, so `owed` can be negative.
+    const covered = Number(this.#ledger.writtenBy(this.#carrier) - settled);
+    const shortfall = covered + Number(this.#ledger.shortfall);
+    const owed =
+      shortfall - Math.max(covered, ...(registerConflicts(target.entries(receipt + SHORTFALL), 0) as number[]));
+    if (winner !== 'target' && owed !== 0) {
+      const stock = new StockHandle(target, this.#targetMap);
+      if (owed > 0) stock.take(owed, { hasHappened: true });
+      else stock.add(-owed);
+    }
+    if (shortfall > 0 || owed !== 0) target.write([setRegister(receipt + SHORTFALL, shortfall, 0)]);
     // It is written again even if it is the same, so that the quorum of this batch covers it.
     target.write([setRegister(receipt, Math.max(total, ...receipts), 0)]);
   }
 
-  /** Returns the source's edits that end the move. `amount` is what the carrier had at the delivery. */
-  settle(amount: bigint): { edits: Edit[]; isClosed: boolean } {
-    const ledger = this.#ledger;
-    const taken = amount < this.carried ? amount : this.carried;
-    const isClosed = ledger.amount === taken;
+  /** Returns the source's edits that end the move, given the `load` at the delivery. */
+  settle({ amount, shortfall }: Load): { edits: Edit[]; isClosed: boolean } {
+    const [ledger, now] = [this.#ledger, this.load];
+    const taken = amount < now.amount ? amount : now.amount;
+    const isClosed = ledger.amount === taken && now.shortfall === shortfall;
     const edits = ledger.take(this.#carrier, Number(taken));
+    if (shortfall > 0n) edits.push(...ledger.add(this.#carrier, Number(shortfall), this.#hosts.manager.holder));
     return { edits: isClosed ? [...edits, removeRecord(this.record.path)] : edits, isClosed };
   }
 
-  get carried(): bigint {
-    return this.#ledger.shareOf(this.#carrier);
+  get load(): Load {
+    const ledger = this.#ledger;
+    return { amount: ledger.shareOf(this.#carrier), shortfall: ledger.shortfall };
   }
 
   get #ledger(): Ledger {

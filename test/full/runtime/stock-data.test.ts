@@ -6,11 +6,11 @@ import { Client, type MoveOptions } from '../../../src/api/client/index.ts';
 import { transferOf } from '../../../src/api/http/data/transfer.ts';
 import { collection, defineCollection, stock } from '../../../src/app/collections/index.ts';
 import { expiringKey } from '../../../src/app/expiry/index.ts';
-import { compact, type ExportedItem, restore, type Store } from '../../../src/index.ts';
+import { compact, type ExportedItem, restore, type Space, type Store } from '../../../src/index.ts';
 import { collect } from '../../support/collect.ts';
 import { drain } from '../../support/features/feeds.ts';
 import { openCluster } from '../../support/features/spaces.ts';
-import { afterEachTidy, openStore, temporaryDir } from '../../support/stores.ts';
+import { afterEachTidy, openStore, temporaryDir, until } from '../../support/stores.ts';
 
 afterEachTidy();
 
@@ -44,6 +44,47 @@ describe('export and import', () => {
       });
   });
 
+  test('a shortfall is kept, so the next addition covers it', async () => {
+    const [store, other] = [await openOne(), await openOne()];
+    await store.stock('pot').allowShortfall();
+    await store.stock('pot').take(2, { hasHappened: true });
+    const items = await collect(store.export());
+    expect(items).toEqual([{ key: 'pot', type: 'stock', value: 0, allowsShortfall: true, shortfall: 2 }]);
+    for (const _ of [1, 2]) await clientOf(other).import(items);
+    await other.stock('pot').add(5);
+    expect(other.stock('pot').get()).toBe(3);
+  });
+
+  test.each(['an absent member has a share', 'it allowed a shortfall'])(
+    'a deleted stock does not start again unasked if %s',
+    async (reason) => {
+      const [store, other] = (await openCluster(3)) as [Store, Store];
+      const isAbsent = reason.includes('absent');
+      await (isAbsent ? store.stock('pot').add(5) : store.stock('pot').allowShortfall());
+      const { holder } = other.stock('pot');
+      if (isAbsent) await other.close();
+      await until(() => store.status().members.some(({ peer }) => peer?.link === null) === isAbsent);
+      await store.stock('pot').give(holder, store.stock('pot').share);
+      await store.delete('pot');
+      await expect(clientOf(store).import(ITEMS)).rejects.toMatchObject({ code: 'ShareUnreachable' });
+      expect([...store.keys()]).toEqual([]);
+    },
+  );
+
+  test('a late addition to a deleted row does not bring its stock into the imported one', async () => {
+    const store = await openOne();
+    await collection(store, PRODUCTS).insert({ id: 'a', left: 10 });
+    const till = await openStore({ storage: 'memory', role: 'leaf', join: [String(store.address)] });
+    await till.synced();
+    await till.pauseSync();
+    await collection(till, PRODUCTS).update('a', { left: { add: 5 } });
+    await collection(store, PRODUCTS).delete('a');
+    await store.import(ITEMS.slice(1));
+    await till.resumeSync();
+    await till.synced();
+    expect(collection(store, PRODUCTS).get('a')).toEqual({ id: 'a', left: 0 });
+  });
+
   test('the same import on each member adds once, and a plain column follows the stocks of other rows', async () => {
     const stores = await openCluster(3);
     for (const store of stores) await clientOf(store).import(ITEMS);
@@ -66,6 +107,39 @@ describe('export and import', () => {
 describe('a move', () => {
   const move = (store: Store, options: Partial<MoveOptions> = {}) =>
     clientOf(store).spaces.move({ prefix: 't/', to: 't', ...options });
+
+  /** Makes all writes from number `failAt` on fail. Returns whether the move has succeeded. */
+  async function moveUntilWrite(failAt: number, store: Store, space: Space): Promise<boolean> {
+    let count = 0;
+    const spies = [store, space as unknown as Store].map((each) => {
+      const { node } = transferOf(each);
+      const original = node.write.bind(node);
+      return vi.spyOn(node, 'write').mockImplementation((...values) => {
+        if (++count >= failAt) throw new Error('killed');
+        return original(...values);
+      });
+    });
+    const isDone = await move(store, { to: space.name }).then(
+      () => true,
+      () => false,
+    );
+    for (const spy of spies) spy.mockRestore();
+    return isDone;
+  }
+
+  test.each([0, 1, 5])('keeps a shortfall of 2 if any write fails, and the source then gets %i more', async (added) => {
+    const store = await openOne();
+    for (let failAt = 1, isDone = false; !isDone; failAt++) {
+      const [source, space] = [store.stock('t/pot'), await store.space(`t${failAt}`)];
+      await source.allowShortfall();
+      await source.take(2, { hasHappened: true });
+      isDone = await moveUntilWrite(failAt, store, space);
+      if (added > 0) await source.add(added);
+      expect(await move(store, { to: space.name })).toMatchObject({ leftCount: 0 });
+      const pot = space.stock('pot');
+      expect([pot.get() - pot.shortfall, source.exists], `write ${failAt}`).toEqual([added - 2, false]);
+    }
+  });
 
   test('collects the shares of all members, and leaves nothing to sell', async () => {
     const stores = await openCluster(3, { copies: 2 });
@@ -109,20 +183,7 @@ describe('a move', () => {
         await store.stock('t/pot').add(5);
         if (hasTtl) await expiringKey(store, 't/pot').expire(3_600_000);
         const [to, space] = [`t${failAt}`, await store.space(`t${failAt}`)];
-        let count = 0;
-        const spies = [store, space as unknown as Store].map((each) => {
-          const { node } = transferOf(each);
-          const original = node.write.bind(node);
-          return vi.spyOn(node, 'write').mockImplementation((...values) => {
-            if (++count >= failAt) throw new Error('killed');
-            return original(...values);
-          });
-        });
-        const isDone = await move(store, { to }).then(
-          () => true,
-          () => false,
-        );
-        for (const spy of spies) spy.mockRestore();
+        const isDone = await moveUntilWrite(failAt, store, space);
         const sold = space.stock('pot').get();
         expect(store.stock('t/pot').share + sold, `write ${failAt}`).toBeLessThanOrEqual(5);
         for (const { holder, state } of (await store.inspect().stock('t/pot'))?.shares ?? []) {

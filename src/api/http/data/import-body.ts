@@ -2,7 +2,7 @@
 import type { Value } from '../../../../crdts/encoding/value.ts';
 import { fromJson } from '../json.ts';
 import { invalidRequest } from '../request.ts';
-import { BOOLEAN, list, NUMBER, object, oneOf, type Schema, TEXT } from '../schema.ts';
+import { BOOLEAN, COUNT, list, NUMBER, object, oneOf, type Schema, TEXT } from '../schema.ts';
 import type { ImportItem, RowItem } from './rows/import.ts';
 import { TYPES, VALUE } from './values.ts';
 
@@ -19,6 +19,7 @@ export const IMPORT_ITEMS: Schema = list(
     'expiresMs?': NUMBER,
     'keyExpiresMs?': NUMBER,
     'allowsShortfall?': BOOLEAN,
+    'shortfall?': COUNT,
     'names?': list(TEXT, { minItems: 1, maxItems: ITEMS_MAX }),
     'values?': list(VALUE, { minItems: 1, maxItems: ITEMS_MAX }),
   }),

@@ -5,8 +5,8 @@
  * Two members that both create a stock add its amount twice. So the connected members take turns. A quorum is read before
  * the import and written after it, for the members that are not connected.
  *
- * A deleted stock starts again only on request while a device has a share of it. The device may be offline and go on selling
- * from the old stock, which does not lower the new one.
+ * A deleted stock starts again only on request while a replica may go on selling from it unseen, which would not lower the new
+ * one. That is a device or an absent member with a share, or any of them if the stock allowed a shortfall.
  */
 import { HearsayError } from '../../../../crdts/errors/error.ts';
 import type { Host } from '../../../../crdts/handles/host.ts';
@@ -40,7 +40,7 @@ export const STOCK_IMPORT_BODY = {
   'restartsStocks?': {
     ...BOOLEAN,
     description:
-      'Whether to create a deleted stock again although a device has a share of it. `restartedStocks` counts those. Default: false, which fails with `ShareUnreachable`.',
+      'Whether to create a deleted stock again although a device or an absent member may still sell from it. `restartedStocks` counts those. Default: false, which fails with `ShareUnreachable`.',
   },
 };
 
@@ -102,7 +102,7 @@ export async function importingStocks(
   return result;
 }
 
-/** Counts the deleted stocks of which a device has a share. Throws `ShareUnreachable` if they may not be restarted. */
+/** Counts the deleted stocks from which others may still sell. Throws `ShareUnreachable` if they may not be restarted. */
 export function checkRestarts(
   { context, body }: Call,
   host: Host<unknown>,
@@ -111,19 +111,22 @@ export function checkRestarts(
   if (body['newStocks'] === 'skip') return {};
   let restartedStocks = 0;
   let replicas: ReadonlySet<string> | undefined;
-  const isDevice = (holder: string): boolean => {
+  const mayBeAway = (holder: string): boolean => {
     if (replicas === undefined) {
       const { node, members } = context.store.status();
-      replicas = new Set([node, ...members.map((member) => member.node)]);
+      const present = members.filter(({ peer }) => peer === null || peer.link !== null);
+      replicas = new Set([node, ...present.map((member) => member.node)]);
     }
     return !replicas.has(holder) && !isCarrier(holder);
   };
   for (const item of items) {
-    const holders = new Ledger(host, mapOf(item)).formerShareholders.filter(isDevice);
-    if (holders.length === 0) continue;
+    const ledger = new Ledger(host, mapOf(item));
+    const holders = ledger.formerShareholders.filter(mayBeAway);
+    const needsNoShare = !ledger.exists && ledger.allowsShortfallIn(ledger.nextGeneration - 1);
+    if (holders.length === 0 && !needsNoShare) continue;
     restartedStocks++;
     if (body['restartsStocks'] === true) continue;
-    const text = `The stock in ${JSON.stringify(item.key)} was deleted while devices had shares of it. What they sell offline would not lower the imported amount. Let them sync and correct the amount, then allow the import to restart the stock.`;
+    const text = `The stock in ${JSON.stringify(item.key)} was deleted while devices or absent members could sell from it. What they sell offline would not lower the imported amount. Let them sync and correct the amount, then allow the import to restart the stock.`;
     throw new HearsayError('ShareUnreachable', text, { key: item.key, holders, isDeleted: true });
   }
   return restartedStocks > 0 ? { restartedStocks } : {};

@@ -24,6 +24,8 @@ export interface ExportedItem {
   readonly keyExpiresMs?: number | undefined;
   /** True for a stock that allows takes that have already happened. */
   readonly allowsShortfall?: boolean | undefined;
+  /** How much more was taken from a stock than added. Its value is then 0. */
+  readonly shortfall?: number | undefined;
   /** True if the value describes a file, and the export does not have its contents. */
   readonly lacksContents?: boolean | undefined;
 }

@@ -27,12 +27,14 @@ import { type Entry, expiryOf, liveEntries } from '../../../../crdts/records/rec
 import { StockHandle } from '../../../../crdts/stocks/stock.ts';
 import { Ledger } from '../../../../crdts/stocks/stock-ledger.ts';
 import { isStockField } from '../../../../crdts/stocks/stock-path.ts';
+import { editsOfNewStock } from '../../../../crdts/stocks/stock-records.ts';
 import { replaceChunks } from '../../../../crdts/types/chunks.ts';
 import { addToCounter, counterValue } from '../../../../crdts/types/counter.ts';
 import { additionsOf } from '../../../../crdts/types/counter-additions.ts';
 import { byPrecedence, encodeValue, overwrite } from '../../../../crdts/types/register.ts';
 import { isOn, turnOn } from '../../../../crdts/types/toggle.ts';
 import { prefixOf } from '../../inspect/names.ts';
+import { coverIn } from '../../schema/deleting.ts';
 import { type ExportedItem, isContents, isFileItem } from './exported-item.ts';
 
 export interface ImportResult {
@@ -101,16 +103,21 @@ function removeExpired(host: Host<unknown>, { key, fields, keyExpiresMs }: Expor
 }
 
 function importStock(host: Host<unknown>, item: ExportedItem): 'written' | 'unchanged' | 'keptStocks' {
-  const { key, fields = [], value, expiresMs } = item;
+  const { key, fields = [], value, expiresMs, shortfall = 0 } = item;
   if (typeof value !== 'number' || !Number.isSafeInteger(value) || value < 0)
     throw invalid(item, 'the value of a stock must be a whole number from 0 to 2^53 − 1');
+  if (!Number.isSafeInteger(shortfall) || shortfall < 0)
+    throw invalid(item, 'the shortfall of a stock must be a whole number from 0 to 2^53 − 1');
   if (expiresMs) throw invalid(item, 'a stock cannot have a time to live');
   const map = typed(prefixOf(key, fields), 'map');
   const ledger = new Ledger(host, map);
   if (ledger.exists) return ledger.amount === BigInt(value) ? 'unchanged' : 'keptStocks';
+  // As after an insert, a late addition to the stock of a deleted row must not bring that stock back.
+  if (coverIn(host, keyPrefix(key)) !== undefined) host.write(editsOfNewStock(host, map, 0));
   const stock = new StockHandle(host, map);
   stock.add(value);
-  if (item.allowsShortfall === true) stock.allowShortfall();
+  if (item.allowsShortfall === true || shortfall > 0) stock.allowShortfall();
+  if (shortfall > 0) stock.take(shortfall, { hasHappened: true });
   return 'written';
 }
 
