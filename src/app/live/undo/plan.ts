@@ -44,6 +44,7 @@ import { hubOf } from '../hub.ts';
 import { rowAt } from '../row-keys.ts';
 import type { Source } from '../source.ts';
 import { expandSummary } from './counters.ts';
+import { editsOfDeadline, hasEnded } from './deadlines.ts';
 import { type FileChange, fileIn } from './files.ts';
 import type { RowReversals } from './row-writes.ts';
 import {
@@ -119,6 +120,7 @@ export class Plan {
       stocks = [],
       rows = [],
       changes = [],
+      deadlines = [],
       newRows,
       info,
     } = unrefused(step)[0] ?? {};
@@ -148,8 +150,10 @@ export class Plan {
     );
 
     // Phase 2: plan the records and units. A row that has to stay can make others stay, so repeat until none is added.
-    // `kept` has the prefixes of those rows and of the keys under them.
-    const kept: Path[] = [];
+    // `kept` has the prefixes of those rows, of the keys under them, and of the keys that have ended.
+    const kept = deadlines.flatMap((each) =>
+      hasEnded(source, each, (path) => this.#isUnchanged(path)) ? each.key : [],
+    );
     const isKept = (path: Path): boolean => kept.some((prefix) => path.startsWith(prefix));
     const isKeptRow = ({ path }: RowChange): boolean => kept.includes(path);
     const inserts = rows.filter((row) => row.type === 'inserted');
@@ -190,6 +194,10 @@ export class Plan {
     // Phase 4: list the edits. Removals come last, so that an item stays visible while it moves.
     const outcomes = [...this.#outcomes.values()].sort((a, b) => Number(!a.value) - Number(!b.value));
     this.edits = outcomes.flatMap(({ edits }) => edits);
+    const refilled = new Set(
+      deadlines.length > 0 ? [...this.#outcomes].flatMap(([path, { value }]) => (value ? keyPrefixOf(path) : [])) : [],
+    );
+    for (const each of deadlines) if (refilled.has(each.key)) this.edits.push(...editsOfDeadline(source, each));
     if (!isLeftAlone) this.edits = this.edits.concat(reversals.flatMap((edits) => edits ?? []));
     this.stocks = isLeftAlone ? [] : stocks;
     const isReverted = (row: RowChange): boolean => !isLeftAlone && !isKeptRow(row);

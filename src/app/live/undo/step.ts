@@ -14,6 +14,7 @@ import { isCounterPresent } from '../../../../crdts/types/counter.ts';
 import { byPrecedence, decodeValue, rivals } from '../../../../crdts/types/register.ts';
 import type { DeletedDocument } from '../deleted-documents.ts';
 import { expandSummary } from './counters.ts';
+import type { KeyDeadline } from './deadlines.ts';
 import { type FileChange, fileIn } from './files.ts';
 import type { RowChange } from './rows.ts';
 import type { StockChange } from './stocks.ts';
@@ -47,6 +48,7 @@ export interface Batch extends OtherChanges {
    */
   readonly changes: readonly Change[];
   readonly units: readonly Unit[];
+  readonly deadlines: readonly KeyDeadline[];
   /** The rows that it has inserted, by the path of their map. */
   readonly newRows: ReadonlyMap<Path, NewRow>;
 }

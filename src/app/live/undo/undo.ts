@@ -22,7 +22,7 @@
  *     units.ts      the rows and list items that a batch has touched
  *     rows.ts       the rows that a batch has inserted, deleted or restored
  *     plan.ts       the edits that revert one step (rule 2)
- *     row-writes.ts, counters.ts, stocks.ts, files.ts      what those types need in addition
+ *     row-writes.ts, counters.ts, stocks.ts, files.ts, deadlines.ts      what those types need in addition
  *
  * The stories in these files have two users. Ann owns the history, and Bob writes on another device.
  *
@@ -33,6 +33,7 @@ import type { Dots } from '../../../../crdts/causality/clock.ts';
 import { documentsAt } from '../../../../crdts/documents/chunk-path.ts';
 import type { Actor, Dot } from '../../../../crdts/causality/dot.ts';
 import { hasCode, HearsayError } from '../../../../crdts/errors/error.ts';
+import { isDeadlinePath } from '../../../../crdts/deadlines/deadline-path.ts';
 import { storedOf } from '../../../../crdts/deletes/cover.ts';
 import { isMarkPath } from '../../../../crdts/deletes/mark-path.ts';
 import { keysPrefix, nameAt, type Path, SYSTEM } from '../../../../crdts/encoding/path.ts';
@@ -48,6 +49,7 @@ import { hubOf } from '../hub.ts';
 import { type Live, LiveValue, reportErrors } from '../live.ts';
 import { onRights } from '../rights.ts';
 import { type Source, sourceOf } from '../source.ts';
+import { deadlinesIn } from './deadlines.ts';
 import { type FileChange, UndoFiles } from './files.ts';
 import { Plan } from './plan.ts';
 import { dependingOn, writeWithRows } from './row-writes.ts';
@@ -94,7 +96,7 @@ export interface UndoOptions {
 
 /** The write of an undo or redo. */
 export interface UndoWrite extends Write {
-  /** The keys in which something was left as it is, because somebody else has changed it since, or it is purged. */
+  /** The keys in which something was left as it is, because somebody else has changed it since, or it is purged or has expired. */
   readonly skipped: readonly string[];
 }
 
@@ -288,11 +290,12 @@ export class UndoHistory extends Opaque {
     const before = this.#reverting
       ? new Map([...touched].filter(([path]) => !isMarkPath(path)))
       : recordsFoundBy(this.#source, touched, rows, undeleted);
-    // Documents and the ledgers of stocks are not restored record by record. They become `OtherChanges`.
+    // Documents and the ledgers of stocks are not restored record by record. They become `OtherChanges`. For deadlines, see deadlines.ts.
     const isChanged = ([path, entries]: [Path, readonly Entry[]]): boolean =>
       path[0] !== SYSTEM &&
       documentsAt(path) === null &&
       !isLedgerPath(path) &&
+      !isDeadlinePath(path) &&
       !isBookkeeping(this.#source, path) &&
       !isSameRecord(entries, undeleted.entries(path));
     const records = new Map([...before].filter(isChanged));
@@ -385,7 +388,7 @@ export class UndoHistory extends Opaque {
       const pathsUnder = new Set(presentUnder(shown, keysUnder(row.path), nowMs, touched));
       newRows.set(row.path, { amounts: amountsIn(withoutEarlier(row, shown), row.path), pathsUnder });
     }
-    return { info, changes, units, newRows, ...others };
+    return { info, changes, units, newRows, deadlines: deadlinesIn(this.#source, records.keys()), ...others };
   }
 
   /** In a follower tab, an entry has a placeholder for its dot until the leader has applied its write. */
