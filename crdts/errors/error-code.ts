@@ -47,7 +47,7 @@ export type ErrorCode =
    */
   | 'FileUnavailable'
   /**
-   * The store holds another user's data.
+   * The store holds another user's data, or was opened without its user's `token` or `user`.
    * Remedy: Use one store per user, or open it without `token` and `user` and call `destroy()`.
    */
   | 'UserMismatch'
@@ -74,7 +74,10 @@ export type ErrorCode =
   | 'StorageFull'
   /** The store's files were deleted, or the user or the browser cleared its data. Remedy: Reopen it to start empty. */
   | 'StorageCleared'
-  /** The disk or an internal check failed. Committed data is safe. Remedy: Check `cause`, and reopen the store. */
+  /**
+   * The disk or an internal check failed. Committed data is safe.
+   * Remedy: Check `cause`, and reopen the store. With `facts.isRetrying`, leave it open, and do not repeat the write.
+   */
   | 'StorageFailed'
   // App authors: Other reads and writes
   /** The value has more than 32 levels, or a cycle. Remedy: Flatten it. */

@@ -63,7 +63,7 @@ export class StallLimit {
 }
 
 const overdue = ({ code, message, ...facts }: StoreFailure): HearsayError =>
-  new HearsayError(code, message, { ...facts, lost: 0 });
+  new HearsayError(code, `${message} Do not repeat them.`, { ...facts, lost: 0 });
 
 /** The error of a `close` that has stopped waiting. `lost` writes did not fit `localStorage`. */
 export function closedInStall({ code }: HearsayError, lost: number): HearsayError {

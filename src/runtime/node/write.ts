@@ -169,10 +169,11 @@ export class Write extends Opaque implements PromiseLike<Receipt> {
   }
 
   /**
-   * Rejects with `StorageFailed` or `StorageFull` if the commit fails. The write is then lost, and no peer has it. With
-   * `w`, also rejects like `Receipt.replicated`.
+   * Rejects with `StorageFailed` or `StorageFull` if it cannot be stored. Check `facts.isRetrying` before you repeat it:
+   * - If that is set, the write is kept, and is stored once the storage works again. Await it again. A repeat would count twice.
+   * - Otherwise it is lost, and no peer has it.
    *
-   * If the storage is full, the error can have `facts.isRetrying`. The write is then kept: await it again, and do not repeat it.
+   * With `w`, also rejects like `Receipt.replicated`.
    */
   // oxlint-disable-next-line unicorn/no-thenable -- being awaited is what it is for
   then<Kept = Receipt, Lost = never>(
