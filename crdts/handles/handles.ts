@@ -47,7 +47,7 @@ import { addToCounter, counterValue, resetCounter } from '../types/counter.ts';
 import { registerConflicts, registerValue, removeRecord, setRegister } from '../types/register.ts';
 import { isOn, turnOn } from '../types/toggle.ts';
 import type { Storable, Value } from '../encoding/value.ts';
-import { refuseWriteOptions } from './misplaced-options.ts';
+import { checkPageOptions, refuseWriteOptions } from './misplaced-options.ts';
 
 export {
   type BiasOption,
@@ -232,6 +232,7 @@ export class SetHandle<W, T extends Storable<T> = Value> extends Handle<W> {
   }
 
   #paths(options?: ScanOptions<T>): Iterable<readonly [Path, unknown]> {
+    checkPageOptions(options);
     return groupsIn(
       this.spaceHost,
       this.path,
@@ -457,6 +458,7 @@ function fieldsIn<W>(host: Host<W>, map: Path): Map<string, Value> {
 
 /** Yields the name of each field of the map at `level` that holds data and whose path starts with `prefix`. If `level` is '', yields keys instead. */
 function* namesIn<W>(host: Host<W>, level: Path, prefix: Path, options?: ScanOptions): Generator<string> {
+  checkPageOptions(options);
   const endOf = (path: Path): number => endOfName(path, level.length);
   for (const [place] of groupsIn(host, prefix, endOf, options, (name) => fieldPrefix(level, name)))
     yield nameIn(place, level);
@@ -584,7 +586,10 @@ export class Handles<W, H extends Host<W> = Host<W>> extends HostOwner<H> {
    * Iterates over the data under the keys that start with `prefix`: one item for each key and type. `options.limit`
    * counts keys, not items. It is safe to write while iterating.
    */
-  *scan(prefix = '', { after, until, limit = Infinity, reverse }: ScanOptions = {}): Generator<ScanItem> {
+  *scan(prefix = '', options: ScanOptions = {}): Generator<ScanItem> {
+    checkPageOptions(options);
+    const { after, until, reverse } = options;
+    let { limit = Infinity } = options;
     const host = this.spaceHost;
     const thingsOf = (key: string): ScanItem[] => Array.from(this.key(key).things(), (thing) => ({ key, ...thing }));
     // A key's types are listed in ascending order in both directions, so only a forward scan can read them in the same pass as the keys.

@@ -22,3 +22,16 @@ export function refuseOperationId(options: object): void {
   const text = 'A write over HTTP has no option operationId. Pass idempotencyKey instead.';
   throw new HearsayError('InvalidOption', text, { option: 'operationId' });
 }
+
+const PAGE_OPTIONS = ['after', 'until', 'limit', 'reverse'];
+
+/** Throws `InvalidOption` for an option of a listing that is neither one of a page nor in `others`. A misspelt bound would list everything. */
+export function checkPageOptions(options: object | undefined, others: readonly string[] = []): void {
+  if (options === undefined) return;
+  const names = [...PAGE_OPTIONS, ...others];
+  const isObject = typeof options === 'object' && options !== null;
+  const option = isObject ? Object.keys(options).find((name) => !names.includes(name)) : 'options';
+  if (option === undefined) return;
+  const fault = isObject ? `Unknown option ${option}.` : 'The options must be an object.';
+  throw new HearsayError('InvalidOption', `${fault} Valid options: ${names.join(', ')}.`, { option });
+}

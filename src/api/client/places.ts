@@ -2,7 +2,7 @@
  * Handles for values on a remote node. They mirror the library's handles (crdts/handles/handles.ts), but each call is a
  * request. Reads return promises. A write resolves once it is durable on the node, or on `w` members.
  */
-import { refuseOperationId } from '../../../crdts/handles/misplaced-options.ts';
+import { checkPageOptions, refuseOperationId } from '../../../crdts/handles/misplaced-options.ts';
 import { Opaque } from '../../../crdts/handles/opaque.ts';
 import type { TakeOptions } from '../../../crdts/stocks/stock.ts';
 import { fromAnswer, type Json } from '../http/json.ts';
@@ -26,6 +26,8 @@ export interface ReadOptions extends WaitOptions {
   /** Read quorum: the node first pulls what this many members have under the key, counting itself. */
   readonly r?: Level | undefined;
 }
+
+const READ_OPTIONS = ['r', 'timeoutMs', 'signal'];
 
 export interface WriteOptions extends WaitOptions {
   /** Write quorum: wait until this many members, including the node itself, have stored the write durably. */
@@ -303,6 +305,7 @@ export class RemoteSet<T extends Storable<T> = Value> extends Handle {
 
   /** Yields the elements. Makes one request per page. */
   async *values(options: ReadOptions & PageOptions<T> = {}): AsyncGenerator<T, void> {
+    checkPageOptions(options, READ_OPTIONS);
     const { limit, reverse, r, timeoutMs, signal } = options;
     const [after, until] = [options.after, options.until].map((each) =>
       each === undefined ? undefined : JSON.stringify(sentJson(each)),
@@ -380,6 +383,7 @@ export class RemoteMap extends Handle {
 
   /** Yields the fields with their values, one item for each type under a name. Makes one request per page. */
   async *entries(options: ReadOptions & PageOptions = {}): AsyncGenerator<ListedField, void> {
+    checkPageOptions(options, READ_OPTIONS);
     const pages = itemsOf<ListedField & { value?: Json }>(
       (query) => this.page(options, { ...query, values: true }),
       options,

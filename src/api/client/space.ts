@@ -1,4 +1,5 @@
 /** The data API of one space. `Client` has it for the default space, and `client.space(name)` for a named one. */
+import { checkPageOptions } from '../../../crdts/handles/misplaced-options.ts';
 import { Opaque } from '../../../crdts/handles/opaque.ts';
 import { fromAnswer, type Json } from '../http/json.ts';
 import { bodyEncoder, sentJson } from './body.ts';
@@ -199,10 +200,9 @@ export class RemoteSpace extends Keys {
   }
 
   /** Like `keys`, but yields whole pages with their cursors, so that a listing can be resumed later. */
-  async *keyPages(
-    prefix = '',
-    { hasValues, signal, ...options }: ListOptions = {},
-  ): AsyncGenerator<Page<ListedKey>, void> {
+  async *keyPages(prefix = '', options: ListOptions = {}): AsyncGenerator<Page<ListedKey>, void> {
+    checkPageOptions(options, ['hasValues', 'signal']);
+    const { hasValues, signal } = options;
     const pages = pagesOf<ListedKey & { readonly value?: Json }>(
       (query) =>
         this.#ask('GET', '/v1/keys', {
