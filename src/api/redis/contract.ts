@@ -83,6 +83,7 @@ export interface ClientSpace {
    * large key in the background (`largeRemoval`). commands/removal.ts deletes it in several batches instead.
    */
   readonly isValidated: boolean;
+  /** The collections that are published, or that the member's rules or program use. */
   catalog(): Catalog;
 
   /** For a named space: waits for the writes that its copy may lack. Throws `Timeout`. */

@@ -11,14 +11,13 @@ import { userOf } from '../../core/cluster/fair-share.ts';
 import { writableOf } from '../../core/cluster/grants.ts';
 import type { Level } from '../../core/quorum/levels.ts';
 import type { Replica } from '../../core/replica/replica.ts';
-import { Catalog } from '../../core/schema/catalog.ts';
+import type { Catalog } from '../../core/schema/catalog.ts';
 import { QUORUM_TIMEOUT_MS } from '../../runtime/node/limits.ts';
 import type { Node } from '../../runtime/node/node.ts';
 import type { MemberSpaces } from '../../runtime/spaces/member-spaces.ts';
 import type { Caller } from '../http/route.ts';
 import { type Authority, callerAs, checkKey, checkMode, hasEnded, OWNER } from '../http/server/callers.ts';
 import type { Changes, ClientSpace, RedisStore, SpaceCopy, Token } from '../redis/contract.ts';
-import { schemaOf } from '../types/api-schema.ts';
 import type { ApiSpace } from '../types/api-spaces.ts';
 import type { ApiStore } from '../types/api-store.ts';
 import type { RunningHost } from '../types/hosts.ts';
@@ -113,7 +112,7 @@ class CallerSpace implements ClientSpace {
   }
 
   catalog(): Catalog {
-    return new Catalog(schemaOf(this.#member.store)?.known.lastReadable() ?? [], this.name || undefined);
+    return this.records.context!.trash!.catalog;
   }
 
   async catchUp(): Promise<void> {

@@ -1,4 +1,6 @@
 /** The commands for strings and integers. data/cell.ts explains how they merge. */
+import { Place } from '../../../../crdts/handles/handles.ts';
+import { appDataError, isAppData } from '../data/app-data.ts';
 import type { Key } from '../data/key.ts';
 import { isInt64 } from '../data/values.ts';
 import { type Bytes, OK, RedisError, type Reply } from '../replies.ts';
@@ -47,7 +49,11 @@ function ttlMsIn(call: Call, { time }: Options): number | undefined {
 }
 
 /** Replaces all types of the key. Without `ttlMs`, it no longer expires. */
-function replace(key: Key, bytes: Bytes, ttlMs?: number | 'keep'): void {
+function replace({ keyspace, transaction }: Call, key: Key, bytes: Bytes, ttlMs?: number | 'keep'): void {
+  const prefix = Place.prefixOf(key);
+  // A client may share a register or counter with an app. Any other data of an app would be erased, not assigned.
+  if (key.hasOtherTypes && isAppData(keyspace, transaction, prefix))
+    throw appDataError(prefix, 'A string would erase it. Use another key, or delete this one with "hearsay del".');
   if (typeof ttlMs === 'number' && ttlMs <= 0) return key.remove();
   if (ttlMs === 'keep') key.keepTtl();
   const mayExpire = ttlMs === undefined && key.hasDeadline;
@@ -63,7 +69,7 @@ function set(call: Call, name: Bytes, bytes: Bytes, words: readonly Bytes[]): Re
   const key = call.key(name);
   const before = flags.has('get') ? key.string() : null;
   if ((flags.has('nx') && key.has()) || (flags.has('xx') && !key.has())) return before;
-  replace(key, bytes, flags.has('keepttl') ? 'keep' : ttlMs);
+  replace(call, key, bytes, flags.has('keepttl') ? 'keep' : ttlMs);
   return flags.has('get') ? before : OK;
 }
 
@@ -71,7 +77,7 @@ function set(call: Call, name: Bytes, bytes: Bytes, words: readonly Bytes[]): Re
 function setAll(call: Call, words: readonly Bytes[], mustBeNew: boolean): boolean {
   const pairs = Array.from(pairsOf(call, words), ([name, bytes]) => [call.key(name), bytes] as const);
   if (mustBeNew && pairs.some(([key]) => key.has())) return false;
-  for (const [key, bytes] of pairs) replace(key, bytes);
+  for (const [key, bytes] of pairs) replace(call, key, bytes);
   return true;
 }
 
@@ -110,7 +116,7 @@ export const STRING_COMMANDS: Commands = {
   append: writing(3, (call, [name, more]) => {
     const key = call.key(name);
     const bytes = (key.string() ?? '') + more;
-    replace(key, bytes, 'keep');
+    replace(call, key, bytes, 'keep');
     return bytes.length;
   }),
   getdel: writing(2, (call, [name]) => {

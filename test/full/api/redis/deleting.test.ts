@@ -127,7 +127,7 @@ test("neither FLUSHDB nor a DEL of listed keys takes an app's data", async () =>
   for (const [key, write] of Object.entries(writes)) {
     await write(key);
     const keys = (await redis.ask('KEYS *')) as string[];
-    const refused = like(new RegExp(`^-NOPERM The key "${key}" holds an app's data`));
+    const refused = like(new RegExp(`^-NOPERM The key ("${key}" holds an app's data|is a row)`));
     expect(await redis.all('FLUSHDB', `UNLINK ${keys.join(' ')}`, 'KEYS *')).toEqual([refused, refused, keys]);
     await store.delete(key);
   }
@@ -162,4 +162,17 @@ test('a deleted row is absent for every command, and returns with its restore', 
   expect(await read()).toEqual([0, '+none', null, [], 0]);
   await rows.restore('10007');
   expect(await read()).toEqual([1, '+hash', 'Tea', ['notes/10007'], 1]);
+});
+
+test('a string replaces no row, and a collection of the program is read-only', async () => {
+  const store = await openStore({ storage: 'memory', ...WITH_REDIS });
+  const rows = collection(store, defineCollection('notes', { text: '' }));
+  await rows.insert({ id: 'a', text: 'Tea' });
+  await store.map('unknown/7').set('id', '7');
+  await store.register('shared').set(1);
+  const redis = respOf(store);
+  const lines = ['SET notes/a x', 'HDEL notes/a id', 'SET unknown/7 x', 'MSET a 1 unknown/7 x'];
+  expect(await redis.all(...lines)).toEqual(lines.map(() => like(/^-NOPERM/)));
+  expect(await redis.all('SET shared x', 'HSET h f 1', 'SET h x')).toEqual(['+OK', 1, '+OK']);
+  expect([rows.get('a')?.text, store.map('unknown/7').get('id')]).toEqual(['Tea', '7']);
 });
