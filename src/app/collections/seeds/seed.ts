@@ -24,6 +24,7 @@ import { hubOf } from '../../live/hub.ts';
 import { unrecorded } from '../../live/unrecorded.ts';
 import { type Parts, partsOf } from '../parts.ts';
 import { invalidOption } from '../queries/sorting.ts';
+import type { Table } from '../reading/table.ts';
 import { checkEdits } from '../relations/constraints.ts';
 import { type Definition, isDefinition } from '../schema/definition.ts';
 import type { Fields, Input } from '../schema/fields.ts';
@@ -49,7 +50,7 @@ interface Starter {
  * Adds the starter rows that this store has never had. Call it at each start of the app, on every device. It undoes no edit or
  * delete, a counter's amount counts once, and it is no undo step. It skips a row that the user may not write, whose parent is missing, or whose unique value is taken.
  *
- * The rows show at once. It resolves with the ids that it has added, once they are durable. Throws `InvalidOption` inside a batch,
+ * The rows that it adds show at once. It resolves with their ids, once they are durable and those of peers show too. Throws `InvalidOption` inside a batch,
  * `InvalidRow`, also for a value in a set, a stock or an optional field that is not `clearable`, and the errors of any write.
  *
  *     await seed(store, categories, [{ id: 'food', name: 'Food' }, { id: 'car', name: 'Car' }]);
@@ -78,7 +79,27 @@ export function seed(store: AppStore, definition: Definition, rows: readonly obj
       if (edits.some(({ path }) => path === starter.map + ID_SUFFIX)) added.push(starter.id);
     }
   });
-  return Promise.all(writes).then(() => added);
+  return Promise.all(writes).then(() => untilShown(parts.table, starters).then(() => added));
+}
+
+/**
+ * A row that a peer has seeded is skipped once a part of it is in the store, but shows only with the rest. A row that a user has
+ * deleted never shows, so the wait also ends once the view has caught up, or has given up (../../live/cause-wait.ts).
+ */
+function untilShown(table: Table, starters: readonly Starter[]): Promise<void> {
+  const { source } = table.hub;
+  const isOver = (): boolean =>
+    source.isClosed || !(source.isBehindStore || source.isLoading) || starters.every(({ id }) => table.lend(id)?.row);
+  return new Promise((resolve) => {
+    if (isOver()) return resolve();
+    const end = (): void => {
+      stopSteps();
+      source.store.off('closing', end);
+      resolve();
+    };
+    const stopSteps = source.onStep(() => isOver() && end());
+    source.store.on('closing', end);
+  });
 }
 
 /** An app seeds on every device, also on those of users who may only read. */

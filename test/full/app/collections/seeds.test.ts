@@ -329,3 +329,17 @@ test('a user who may only read gets no error and no unsaved work from a seed', a
   expect(withheld().map(({ value }) => value)).toEqual(expect.arrayContaining(['Bike', 4, 'Mine', 40]));
   expect(await seed(home, categories, [{ id: 'new', name: 'New' }])).toEqual([]);
 });
+
+test('a seed resolves only when the rows of a peer show, also in the middle of a catch-up', async () => {
+  const member = await openStore({ storage: 'memory', listen: { port: 0 } });
+  const starters = Array.from({ length: 20 }, (_, at) => ({ id: `b${at}`, name: 'x'.repeat(200_000) }));
+  await seed(member, boards, starters);
+  const leaf = await openStore({ storage: 'memory', role: 'leaf' });
+  const rows = collection(leaf, boards);
+  await leaf.register('own').set(1);
+  const watch = leaf.watch('boards/');
+  leaf.join(String(member.address));
+  for await (const _ of watch) if (leaf.has('boards/b0')) break;
+  await seed(leaf, boards, starters.slice(0, 1));
+  expect(rows.get('b0')?.id).toBe('b0');
+});
