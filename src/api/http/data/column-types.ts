@@ -18,6 +18,7 @@ import {
 import { ID, ID_SUFFIX, isId } from '../../../../crdts/rows/row-layout.ts';
 import type { Value } from '../../../../crdts/encoding/value.ts';
 import type { Catalog } from '../../../core/schema/catalog.ts';
+import type { ApiHost } from '../../types/hosts.ts';
 import { type FieldType, holds, kindAt, mismatch, thingsAt, typeAt } from './assignment.ts';
 
 /** The most fields that one request reads. Usually the first row answers. */
@@ -36,16 +37,17 @@ export const idIn = (key: string): string | undefined => /.\/([^/]+)$/s.exec(key
 
 /** Lives for one request. */
 export class ColumnTypes {
-  readonly #host: Host<unknown>;
+  readonly #host: Host<unknown> & Pick<ApiHost, 'context'>;
   readonly #catalog: Catalog | undefined;
   readonly #searches = new Map<string, Search>();
   /** By collection and field: the key in which this request has last given the field a type. */
   readonly #written = new Map<string, string>();
   #readCount = 0;
 
-  constructor(host: Host<unknown>, catalog?: Catalog) {
+  constructor(host: Host<unknown> & Pick<ApiHost, 'context'>, catalog?: Catalog) {
     this.#host = host;
-    this.#catalog = catalog;
+    // That of the trash also has the collections that the member's program uses.
+    this.#catalog = host.context?.trash?.catalog ?? catalog;
   }
 
   /** A batch may name a type in its first row only, after the search has passed that row. */

@@ -79,14 +79,14 @@ export async function importKeepingTypes(
     const [thing] = isPlain && keys.has(key) ? thingsAt(host, prefixOf(key, fields)) : [];
     return thing === undefined ? 'register' : typeAt(thing);
   };
-  const fields = new Set(
-    given.filter((item) => newTypes.has(item) || (item.fields?.length === 1 && typeOf(item) !== 'register')),
-  );
+  const isCount = (item: ExportedItem): boolean =>
+    Number.isSafeInteger(item.value) && (newTypes.get(item) ?? typeOf(item)) === 'counter';
+  const isTyped = (item: ExportedItem): boolean =>
+    newTypes.has(item) || (item.fields?.length === 1 && typeOf(item) !== 'register');
+  const fields = new Set(given.filter((item) => isTyped(item) && !isCount(item)));
   const others = given
     .filter((item) => !fields.has(item))
-    .map((item) =>
-      Number.isSafeInteger(item.value) && typeOf(item) === 'counter' ? { ...item, type: 'counter' as const } : item,
-    );
+    .map((item) => (isCount(item) ? { ...item, type: 'counter' as const } : item));
   const result = { written: 0, unchanged: 0 };
   await host.batch(() => {
     Object.assign(result, importItems(host, others, false));

@@ -29,8 +29,8 @@ import { Ledger } from '../../../../crdts/stocks/stock-ledger.ts';
 import { isStockField } from '../../../../crdts/stocks/stock-path.ts';
 import { editsOfNewStock } from '../../../../crdts/stocks/stock-records.ts';
 import { replaceChunks } from '../../../../crdts/types/chunks.ts';
-import { addToCounter, counterValue } from '../../../../crdts/types/counter.ts';
-import { additionsOf } from '../../../../crdts/types/counter-additions.ts';
+import { counterValue } from '../../../../crdts/types/counter.ts';
+import { importedAdditions } from '../../../../crdts/rows/imported-counter.ts';
 import { byPrecedence, encodeValue, overwrite } from '../../../../crdts/types/register.ts';
 import { isOn, turnOn } from '../../../../crdts/types/toggle.ts';
 import { prefixOf } from '../../inspect/names.ts';
@@ -156,7 +156,7 @@ function importItem(
       if (expiresMs !== 0) throw invalid(item, 'a counter cannot have a time to live');
       const lacking = BigInt(value) - readStored(path, () => counterValue(entries));
       if (lacking === 0n && isSame) return 'unchanged';
-      host.write(additionsOf(lacking).map((amount) => addToCounter(path, amount)));
+      host.write(importedAdditions(path, entries, lacking));
       return 'written';
     }
     case 'flag':

@@ -1,7 +1,9 @@
 /** A row item of `POST /v1/import` means exactly its cells. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import type { Json } from '../../../../src/api/client/index.ts';
+import { Client, type Json } from '../../../../src/api/client/index.ts';
+import { collection, counter, defineCollection, set } from '../../../../src/app/collections/index.ts';
+import { undoHistory } from '../../../../src/app/live/index.ts';
 import { open, type Store } from '../../../../src/index.ts';
 
 const node = (): Promise<Store> => open({ storage: 'memory', listen: { port: 0, console: false } });
@@ -105,4 +107,42 @@ test('a malformed row or too many values refuse the whole request', async () => 
     });
   expect(await exported(store)).toEqual([]);
   expect(await post(store, { items: [{ ...row, names, values: names }] })).toMatchObject({ written: 1_000 });
+});
+
+test('a new counter counts once if two members import it while apart', async () => {
+  await using mine = await node();
+  await using theirs = await node();
+  for (const store of [mine, theirs]) {
+    await store.import([{ key: 'hits', type: 'counter', value: 5 }]);
+    collection(store, defineCollection('birds', { count: counter() }));
+    await post(store, {
+      keep: 'types',
+      items: [{ key: 'birds/a', type: 'row', names: ['id', 'count'], values: ['a', -4] }],
+    });
+  }
+  await theirs.counter('hits').add(1);
+  mine.join(String(theirs.address));
+  await mine.synced();
+  expect([mine.counter('hits').get(), mine.map('birds/a').field('count').counter().get()]).toEqual([6, -4]);
+});
+
+test('an imported counter can be undone, and a batch takes 10,000', async () => {
+  await using store = await node();
+  const history = undoHistory(store);
+  await store.import([{ key: 'hits', type: 'counter', value: 5 }]);
+  await history.undo();
+  expect(store.counter('hits').get()).toBe(0);
+  const items = Array.from({ length: 10_000 }, (_, at) => ({ key: `n${at}`, type: 'counter', value: 1 }) as const);
+  expect(await store.import(items)).toMatchObject({ written: 10_000 });
+});
+
+test("a new field gets its type from a collection of the member's program", async () => {
+  await using store = await node();
+  const rows = collection(store, defineCollection('birds', { count: counter(), tags: set() }));
+  const value = { id: 'a', count: 4, tags: ['black'] };
+  await new Client(`http://127.0.0.1:${store.port}`).request('PUT', '/v1/keys/birds/a', {
+    query: { type: 'map' },
+    body: { value },
+  });
+  expect([rows.get('a'), rows.problems.get()]).toEqual([value, []]);
 });

@@ -7,8 +7,6 @@
  * A *shown* value is what the app reads. It differs from the *stored form* if the app transforms the field
  * (shown-values.ts). `leftovers` are the records that remain of a deleted row (stored-row.ts).
  */
-import type { Actor } from '../../../../../crdts/causality/dot.ts';
-import { storedOf } from '../../../../../crdts/deletes/cover.ts';
 import { hasCode } from '../../../../../crdts/errors/error.ts';
 import type { Host } from '../../../../../crdts/handles/host.ts';
 import { keyPrefixOf, type Path } from '../../../../../crdts/encoding/path.ts';
@@ -36,7 +34,7 @@ import { hasTwoForms } from './columns.ts';
 import { elementsByText, inputOf, isSameValue, shownValue } from './shown-values.ts';
 import { StoredRow } from './stored-row.ts';
 import { overLeftovers } from '../../../../../crdts/rows/leftovers.ts';
-import { additionsOf } from '../../../../../crdts/types/counter-additions.ts';
+import { importedAdditions } from '../../../../../crdts/rows/imported-counter.ts';
 import { unclaimedIn } from '../../../../core/replica/outcomes/lost-rows.ts';
 import { deletionsBelow, deletionsHiding, areRestorable } from '../../../../core/schema/deleting.ts';
 import { deleteSourceOf, type ReadingHost } from '../../../rows/cascade.ts';
@@ -50,12 +48,6 @@ export interface GivenRow {
 }
 
 export type EmptyCells = 'keep' | 'clear';
-
-/**
- * The writer of the addition that a counter's first imported amount restores, as a seed's does (crdts/types/counter-undo.ts). So
- * the amount counts once if two members import the row while apart. No replica has this actor. It is stored, so it must never change.
- */
-const IMPORT_ACTOR = '~import\0' as Actor;
 
 const LIMIT_CODES = ['InvalidAmount', 'InvalidValue', 'PathTooLong', 'ValueTooDeep', 'ValueTooLarge'] as const;
 
@@ -153,11 +145,14 @@ export class RowPlan implements ProposedRow {
   #change(field: DescribedField, before: Value | undefined, value: Value | undefined): void {
     const { storedName, type } = field.description;
     if (type === 'register') this.registers.set(storedName, value);
-    if (type !== 'stock') for (const edit of editsBetween(field, before, value)) this.#add(edit);
+    const path = this.stored.map + suffixOf(storedName, type);
+    if (type === 'counter') {
+      const difference = BigInt((value ?? 0) as number) - BigInt((before ?? 0) as number);
+      if (difference !== 0n) this.#edits.push(...importedAdditions(path, this.#host.entries(path), difference));
+    } else if (type !== 'stock') for (const edit of editsBetween(field, before, value)) this.#add(edit);
     // Setting the amount of a stock would offer the items that were sold meanwhile.
     else if (before !== undefined) this.keptStocks++;
-    else if (Number.isSafeInteger(value))
-      this.#newStocks.set(this.stored.map + suffixOf(storedName, type), Number(value));
+    else if (Number.isSafeInteger(value)) this.#newStocks.set(path, Number(value));
     else this.issues.push({ field: field.description.name, message: 'expected a whole number below 2^53' });
   }
 
@@ -176,14 +171,7 @@ export class RowPlan implements ProposedRow {
   }
 
   #add(edit: RecordEdit): void {
-    const made = editOf(this.stored.map, edit);
-    const isFirst =
-      edit.type === 'counter' &&
-      storedOf(this.#host.entries(made.path)).length === 0 &&
-      !this.#edits.some(({ path }) => path === made.path);
-    if (!isFirst) return void this.#edits.push(made);
-    const span = [IMPORT_ACTOR, 1, edit.value < 0 ? 1 : 0, 0, Math.abs(edit.value)] as const;
-    this.#edits.push({ ...made, origin: { counted: [span], cancelled: [] } });
+    this.#edits.push(editOf(this.stored.map, edit));
   }
 }
 
@@ -212,10 +200,6 @@ function editsBetween(described: DescribedField, before: Value | undefined, afte
   const { storedName: field, type } = described.description;
   if (type === 'register')
     return [after === undefined ? { field, type, op: 'delete' } : { field, type, op: 'set', value: after }];
-  if (type === 'counter') {
-    const difference = BigInt((after ?? 0) as number) - BigInt((before ?? 0) as number);
-    return difference === 0n ? [] : additionsOf(difference).map((value) => ({ field, type, op: 'add', value }));
-  }
   const held = elementsByText((before ?? []) as Value[]);
   const wanted = elementsByText((after ?? []) as Value[]);
   // An element that this version of the app does not show may be that of a newer one.
