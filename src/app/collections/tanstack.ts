@@ -5,13 +5,12 @@
  *
  * TanStack DB gets a copy of the rows and then their changes. Its mutations become writes to the store. Only its types
  * are imported here.
- *
- * Limitation: TanStack DB commits each collection by itself. A batch that changes two collections reaches it as two
- * commits, and a collection with a mutation under way takes its commit only when that mutation is durable.
  */
 import type { CollectionConfig, PendingMutation } from '@tanstack/db';
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import { type Source, sourceOf } from '../live/source.ts';
+import { hubOf } from '../live/hub.ts';
+import { commitNow, Commits, type Sync } from './tanstack-commits.ts';
 import type { Write } from '../../runtime/node/write.ts';
 import type { AppStore } from '../../api/store/app-store.ts';
 import { localCollection } from './collection.ts';
@@ -66,16 +65,19 @@ export function hearsayCollectionOptions<F extends Fields>(
   const pending = new OptimisticRows(localCollection(store, definition as Definition));
   const sync: HearsayCollectionOptions<F>['sync'] = {
     rowUpdateMode: 'full',
-    sync({ collection: copy, begin, write, commit, markReady }) {
+    sync(params) {
+      const { collection: copy, markReady } = params;
+      const [own, commits] = [params as unknown as Sync, Commits.of(hubOf(store))];
+      const shown = new Map<string, Parts>();
+      let isStarted = false;
       pending.copy = copy;
       const stopChanges = rows.onChange((changes) => {
-        begin();
-        for (const { id, row, previous } of changes) {
-          if (row === undefined) write({ type: 'delete', key: id });
-          else write({ type: previous === undefined ? 'insert' : 'update', value: row });
-        }
-        void commit();
+        for (const { id, row } of changes) void (row === undefined ? shown.delete(id) : shown.set(id, row));
+        const commit = { sync: own, changes, allRows: () => shown.values() };
+        if (isStarted) commits.add(commit);
+        else commitNow(commit);
       });
+      isStarted = true;
       const noticeLoaded = (): void => {
         if (source.isLoading) return;
         stopSteps();
@@ -83,7 +85,7 @@ export function hearsayCollectionOptions<F extends Fields>(
       };
       const stopSteps = source.onStep(noticeLoaded);
       noticeLoaded();
-      return () => [stopChanges, stopSteps].forEach((stop) => stop());
+      return () => [stopChanges, stopSteps, () => commits.drop(own)].forEach((stop) => stop());
     },
   };
   targets.set(sync, { store, definition, pending });
@@ -116,10 +118,17 @@ export async function writeTransaction({
     throw new HearsayError('InvalidOption', text);
   }
   if (store === undefined) return;
-  const attempt = (): Write =>
-    store.batch(() => {
-      for (const { mutation, target } of writes) void apply(mutation, target as Target);
-    });
+  const commits = Commits.of(hubOf(store));
+  const attempt = (): Write => {
+    commits.isOwnWrite = true;
+    try {
+      return store.batch(() => {
+        for (const { mutation, target } of writes) void apply(mutation, target as Target);
+      });
+    } finally {
+      commits.isOwnWrite = false;
+    }
+  };
   await accessOf(store).taking(attempt);
 }
 

@@ -131,6 +131,11 @@ export class Hub {
     }
   }
 
+  /** Calls `wake` once, after the values that are due. Call it only from one of their listeners. */
+  wakeLast(wake: () => void): void {
+    this.#due.add(wake);
+  }
+
   #wake(): void {
     // A listener has written. The loop that called it continues with the new step.
     if (this.#isWaking) return;

@@ -48,7 +48,7 @@ async function setUp(options?: Parameters<typeof openStore>[0]) {
   );
   await joined.preload();
   const lines = (): string[] => joined.toArray.map(({ title, project }) => `${project}: ${title}`);
-  return { store, todoRows, projectRows, lines, stored: collection(store, todos) };
+  return { store, todoRows, projectRows, joined, lines, stored: collection(store, todos) };
 }
 
 test('a join and an aggregate follow local and remote changes', async () => {
@@ -262,4 +262,19 @@ test('one definition in two spaces has two ids', async () => {
   await using a = await store.space('a');
   await using b = await store.space('b');
   expect(new Set([store, a, b].map((each) => hearsayCollectionOptions(each, projects).id)).size).toBe(3);
+});
+
+test.each([false, true])('a join shows a batch whole (a mutation is under way: %s)', async (isMutating) => {
+  const { store, todoRows, joined, lines, stored } = await setUp();
+  const parents = collection(store, projects);
+  await parents.insert({ id: 'home', name: 'Home' });
+  for (const id of ['1', '2']) await stored.insert({ id, project: id === '1' ? 'home' : 'none', title: 'tea' });
+  const mutation = isMutating ? todoRows.update('2', (row) => void (row.done = true)) : undefined;
+  const seen = new Set<string>();
+  const subscription = joined.subscribeChanges(() => seen.add(lines().join()), { includeInitialState: false });
+  later(() => subscription.unsubscribe());
+  void store.batch(() => [parents.update('home', { name: 'Work' }), stored.update('1', { title: 'ink' })]);
+  expect([...seen]).toEqual(['Work: ink']);
+  await mutation?.isPersisted.promise;
+  expect([[...seen], todoRows.size, todoRows.get('2')?.done]).toEqual([['Work: ink'], 2, isMutating]);
 });
