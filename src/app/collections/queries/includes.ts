@@ -170,7 +170,6 @@ class Included {
       if (this.#plan.kind !== 'childCount') this.#lists = this.#listsOf(attached);
       this.#values = rows.map((row) => this.#valueOf(row));
     }
-    if (this.#plan.kind !== 'childCount') this.#parts.table.origins.noteResult(this, this.#related);
     return this.#values;
   }
 

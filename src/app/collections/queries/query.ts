@@ -88,11 +88,8 @@ export class Sorted {
     return this.#list;
   }
 
-  readonly rows = (): readonly AnyRow[] => {
-    this.#shownRows = this.list().snapshot('rows', this.plan.limit, this.#shownRows);
-    this.#table.origins.noteResult(this, this.#shownRows);
-    return this.#shownRows;
-  };
+  readonly rows = (): readonly AnyRow[] =>
+    (this.#shownRows = this.list().snapshot('rows', this.plan.limit, this.#shownRows));
 
   readonly ids = (): readonly string[] =>
     (this.#shownIds = this.list().snapshot('ids', this.plan.limit, this.#shownIds));
@@ -102,7 +99,6 @@ export class Sorted {
       this.#shownPage = pageOf(this.first(this.plan.limit), this.plan, this.#shownPage);
       this.#pageChangeCount = this.#changeCount;
     }
-    this.#table.origins.noteResult(this, this.#shownPage!.rows);
     return this.#shownPage!;
   };
 
@@ -121,7 +117,6 @@ export class Sorted {
     }
     const found: ValidRow[] = [];
     for (const item of list) if (found.push(item) === count) break;
-    this.#table.origins.noteResult(this, found);
     return found;
   }
 

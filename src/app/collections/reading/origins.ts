@@ -4,42 +4,40 @@
  *
  * - In a browser, a row carries its origin under a symbol, which a spread copies. Rows in Node do not, because tests compare them
  *   deeply, and servers serialise them with libraries that refuse symbols.
- * - For a whole row without that symbol, the version that was read last is the *guessed* origin. If the values suggest an older
- *   one, they cannot be told from a deliberate change back, so the update fails.
+ * - For a whole row without that symbol, the version that was read last is the *guessed* origin. If an earlier version needs fewer
+ *   edits to explain the values, the rest may be out of date or a deliberate change back. Nothing can tell, so the update fails.
+ *
+ * Invariant: a copy of a remembered version with one new value writes only that, or fails (test/quick/app/collections/whole-row-model.test.ts).
+ *
+ * Limitation: a copy that differs from the last read in one field is taken for an edit of it, as a toggle must be. It may also be
+ * an older copy without an edit.
  */
+import { hashOf } from '../../../../crdts/encoding/text-hashes.ts';
 import { ID } from '../../../../crdts/rows/row-layout.ts';
 import { IS_BROWSER_BUILD } from '../../../platform/system/target.ts';
 import { snapshotOfRow } from '../remote/snapshot.ts';
 import type { Definition } from '../schema/definition.ts';
-import { isPlain, isSame, type Parts } from '../schema/equality.ts';
+import { isPlain, keyOf, type Parts } from '../schema/equality.ts';
 import { type Origin, outdated } from '../writing/whole-rows.ts';
-import { isChangedInPlace } from './mutable-parts.ts';
 
 const ORIGIN = Symbol('hearsay.origin');
 /** The histories of the rows that changed longest ago are forgotten beyond this number. */
 const HISTORIES_MAX = 10_000;
 /** Per row. Its oldest and its newest versions are kept. */
-const VERSIONS_MAX = 16;
-
-type Result = readonly { readonly id: string }[];
-const idsOfResults = new WeakMap<Result, ReadonlySet<string>>();
+const VERSIONS_MAX = 32;
+/** A longer text is remembered by its hash. */
+const TEXT_MAX = 32;
 
 /** A function, because the frameworks' proxies and deep copies leave one as it is. */
 type Carrier = (asker: Origins) => Origin | undefined;
 
-interface Version {
-  /** A version that the app no longer holds cannot be spread. */
-  readonly row: WeakRef<Parts>;
-  /** The fields that this collection has written since. */
-  readonly written: Set<string>;
-}
+/** Stands for the values of a row, by column. The app may have sent the row away and dropped it, and a row may be large. */
+type Version = readonly unknown[];
 
 interface History {
   /** What was written since the row was last read. It serves as `Origin.saved` of a guessed origin. */
   readonly saved: Map<string, unknown>;
   readonly versions: Version[];
-  /** The `#turn` in which the row was last asked for by its id. */
-  readIn: object | undefined;
 }
 
 export interface LastRead {
@@ -50,18 +48,13 @@ export interface LastRead {
 
 export class Origins {
   readonly #definition: Definition;
-  readonly #afterTurn: (end: () => void) => void;
-  /** Stands for the running code, once that has read a row. */
-  #turn: object | undefined;
-  /** What each query has last returned to the running code. */
-  results: Map<object, Result> | undefined;
   /** By row id, the latest last. */
   readonly #histories = new Map<string, History>();
+  /** The rows that a table has only lent. They are apart, so that a large query does not displace the histories. */
+  readonly #lent = new Map<string, Version>();
 
-  /** `afterTurn` calls back once the code that has asked for a row has got it and run. */
-  constructor(definition: Definition, afterTurn: (end: () => void) => void) {
+  constructor(definition: Definition) {
     this.#definition = definition;
-    this.#afterTurn = afterTurn;
   }
 
   /** Call with each row that was just decoded, before it is frozen. */
@@ -72,49 +65,50 @@ export class Origins {
       asker === this ? (origin ??= { row, saved: new Map(), isGuessed: false }) : undefined;
   };
 
-  /** Call when a reader gets the current version of a row. `isAskedFor` is false for a query, whose result may leave it out. */
-  noteRead(id: string, isAskedFor = true): void {
-    const history = this.#histories.get(id);
-    if (history === undefined) return;
-    history.saved.clear();
-    if (isAskedFor) history.readIn = this.#currentTurn();
-  }
-
-  /** Call with the rows that a query returns. */
-  noteResult(query: object, rows: Result): void {
-    if (this.#histories.size === 0) return;
-    this.#currentTurn();
-    (this.results ??= new Map()).set(query, rows);
-  }
-
-  /** Whether the running code has been given the row. */
-  #isFresh(id: string, { readIn }: History): boolean {
-    if (this.#turn !== undefined && readIn === this.#turn) return true;
-    return [...(this.results?.values() ?? [])].some((rows) => {
-      if (!idsOfResults.has(rows)) idsOfResults.set(rows, new Set(rows.map((row) => row.id)));
-      return idsOfResults.get(rows)?.has(id);
-    });
-  }
-
-  #currentTurn(): object {
-    if (this.#turn === undefined) this.#afterTurn(() => (this.#turn = this.results = undefined));
-    return (this.#turn ??= {});
+  /** Call when a reader gets the current version of a row. */
+  noteRead(id: string): void {
+    this.#histories.get(id)?.saved.clear();
   }
 
   /** Call with a version that was read, at the latest before a newer one is. */
   noteVersion(id: string, row: Parts): void {
-    const { versions, saved } = this.#historyOf(id);
-    if (versions.push({ row: new WeakRef(row), written: new Set(saved.keys()) }) > VERSIONS_MAX)
-      versions.splice(VERSIONS_MAX / 2, 1);
+    this.#add(id, this.#versionOf(row));
+  }
+
+  /** Call with a version that the table may drop before it has changed. */
+  noteLent(id: string, row: Parts | undefined): void {
+    if (IS_BROWSER_BUILD || row === undefined) return;
+    const [earlier, version] = [this.#lent.get(id), this.#versionOf(row)];
+    if (earlier !== undefined && !isSameVersion(earlier, version)) this.#add(id, earlier);
+    setLatest(this.#lent, id, version);
+  }
+
+  /** Whether a version of the row is remembered. */
+  has(id: string): boolean {
+    return this.#lent.has(id) || Boolean(this.#histories.get(id)?.versions.length);
+  }
+
+  #add(id: string, version: Version): void {
+    const { versions } = this.#historyOf(id);
+    if (versions.some((each) => isSameVersion(each, version))) return;
+    if (versions.push(version) > VERSIONS_MAX) versions.splice(VERSIONS_MAX / 2, 1);
+  }
+
+  #versionOf(row: Parts): Version {
+    return Array.from(this.#definition.columns.keys(), (name) => {
+      const value = row[name];
+      const isSmall =
+        typeof value === 'string' ? value.length <= TEXT_MAX : typeof value !== 'object' || value === null;
+      return isSmall ? value : BigInt(hashOf(keyOf(value)));
+    });
   }
 
   /** Call when an update writes the fields `names` of `values`. Returns a function to call if that fails. */
   noteSaved(id: string, origin: Origin | undefined, values: Parts, names: readonly string[]): () => void {
-    const { saved, versions } = this.#historyOf(id);
+    const { saved } = this.#historyOf(id);
     const maps = [saved, origin?.saved ?? saved];
     for (const name of names) {
       const [type, value] = [this.#definition.columns.get(name)?.type, values[name]];
-      for (const { written } of versions) written.add(name);
       // Additions and removals merge with a copy's changes, as those of others do.
       if (type === undefined || (type !== 'register' && isPlain(value))) continue;
       // A form may change its object or array in place before its next save.
@@ -125,13 +119,8 @@ export class Origins {
   }
 
   #historyOf(id: string): History {
-    const known = this.#histories.get(id);
-    const history = known ?? { saved: new Map(), versions: [], readIn: undefined };
-    // Removing the oldest entry of a map again and again takes linear time, so half of them go at once.
-    if (known === undefined && this.#histories.size === HISTORIES_MAX)
-      for (const old of [...this.#histories.keys()].slice(0, HISTORIES_MAX / 2)) this.#histories.delete(old);
-    this.#histories.delete(id);
-    this.#histories.set(id, history);
+    const history = this.#histories.get(id) ?? { saved: new Map(), versions: [] };
+    setLatest(this.#histories, id, history);
     return history;
   }
 
@@ -152,19 +141,29 @@ export class Origins {
     return mayBeStale ? { row, saved: history.saved, isGuessed: true } : undefined;
   }
 
-  /** Throws if `values` take back what others have changed before `latest`, and have nothing of it. */
-  #refuseOlder(id: string, values: Parts, latest: Parts, history: History): void {
+  /** Throws if `values` differ from an earlier version in only some of the fields in which they differ from `latest`. */
+  #refuseOlder(id: string, values: Parts, latest: Parts, { versions }: History): void {
     const names = [...this.#definition.columns.keys()];
-    // A change of a single field is a toggle.
-    if (names.filter((name) => !isSame(values[name], latest[name])).length < 2) return;
-    for (const { row: held, written } of history.versions) {
-      const row = held.deref() ?? latest;
-      const theirs = names.filter(
-        (name) => !isSame(row[name], latest[name]) && !written.has(name) && !isChangedInPlace(row[name]),
-      );
-      const reverted = theirs.filter((name) => isSame(values[name], row[name]));
-      if (reverted.length === 0 || theirs.some((name) => isSame(values[name], latest[name]))) continue;
-      if (!this.#isFresh(id, history)) throw outdated(this.#definition, reverted);
+    const given = this.#versionOf(values);
+    const editsOf = (version: Version): string[] => names.filter((_, at) => !Object.is(given[at], version[at]));
+    const edits = editsOf(this.#versionOf(latest));
+    if (edits.length < 2) return;
+    for (const version of [...versions, this.#lent.get(id) ?? []].filter(({ length }) => length > 0)) {
+      const fewer = editsOf(version);
+      if (fewer.length < edits.length && fewer.every((name) => edits.includes(name)))
+        throw outdated(
+          this.#definition,
+          edits.filter((name) => !fewer.includes(name)),
+        );
     }
   }
+}
+
+const isSameVersion = (a: Version, b: Version): boolean => a.every((value, at) => Object.is(value, b[at]));
+
+function setLatest<Item>(items: Map<string, Item>, id: string, item: Item): void {
+  // Removing the oldest entry of a map again and again takes linear time, so half of them go at once.
+  if (!items.delete(id) && items.size === HISTORIES_MAX)
+    for (const old of [...items.keys()].slice(0, HISTORIES_MAX / 2)) items.delete(old);
+  items.set(id, item);
 }

@@ -65,7 +65,7 @@ export class Table {
   constructor(hub: Hub, definition: Definition) {
     this.hub = hub;
     this.definition = definition;
-    this.origins = new Origins(definition, (end) => queueMicrotask(end));
+    this.origins = new Origins(definition);
     this.prefix = keysPrefix(`${definition.name}/`);
     this.#records = { entries: (path) => hub.source.entries(path), nowMs: () => Date.now() };
     this.#cursor = new Cursor(hub, this.prefix);
@@ -110,7 +110,7 @@ export class Table {
   /** Like `get`, but the table does not keep the row. */
   lend(id: string): StoredRow | undefined {
     this.#cursor.pull(this.#apply);
-    this.#noteRead(id, false);
+    this.#noteRead(id);
     return this.#known(id) ?? (this.#isWhole || !isId(id) ? undefined : this.#refreshLent(id));
   }
 
@@ -130,20 +130,21 @@ export class Table {
 
   /** Returns the version of a row that was read last. That does not count as a read. */
   lastRead(id: string): LastRead | undefined {
-    const known = this.#known(id);
+    // The app may have dropped a lent row, and kept a copy.
+    const known = this.#known(id) ?? (!this.#isWhole && this.origins.has(id) ? this.#refreshLent(id) : undefined);
     const row = this.#lastRead.get(id) ?? known?.row;
     return row && { row, mayBeStale: row !== this.#read(id, known)?.row };
   }
 
-  #noteRead(id: string, isAskedFor = true): void {
+  #noteRead(id: string): void {
     const earlier = this.#lastRead.get(id);
     if (earlier !== undefined) this.origins.noteVersion(id, earlier);
     this.#lastRead.delete(id);
-    this.origins.noteRead(id, isAskedFor);
+    this.origins.noteRead(id);
   }
 
   #forget(id: string): void {
-    this.#lastRead.delete(id);
+    this.#noteRead(id);
     this.readings.forget(id);
   }
 
@@ -166,7 +167,7 @@ export class Table {
   allForNow(): ReadonlyMap<string, StoredRow> {
     this.#cursor.pull(this.#apply);
     if (!this.#isWhole) this.#load();
-    for (const id of this.#lastRead.keys()) this.#noteRead(id, false);
+    for (const id of this.#lastRead.keys()) this.#noteRead(id);
     return this.#rows;
   }
 
@@ -226,6 +227,7 @@ export class Table {
     this.#collected.register(stored, stored.id);
     const row = stored.row ?? stored.trashed?.row;
     if (row !== undefined) owners.set(row, stored);
+    this.origins.noteLent(stored.id, stored.row);
   }
 
   #read(id: string, previous: StoredRow | undefined): StoredRow | undefined {

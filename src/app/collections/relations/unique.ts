@@ -41,7 +41,6 @@ export function liveDuplicates(parts: Parts): Live<readonly Duplicate<AnyRow>[]>
   const sharers = uniqueGroups.map((group) => liveSharers(parts, group));
   const cursor = table.cursor();
   let list: readonly Duplicate<AnyRow>[] | undefined;
-  let rows: readonly AnyRow[] = [];
   const read = (): Duplicate<AnyRow>[] =>
     uniqueGroups.flatMap((fields, at) =>
       sharers[at]!.get().flatMap((ids) => {
@@ -50,11 +49,7 @@ export function liveDuplicates(parts: Parts): Live<readonly Duplicate<AnyRow>[]>
       }),
     );
   return new LiveValue(() => {
-    cursor.pull(() => {
-      list = share(list, read());
-      rows = list.flatMap(({ winner, row }) => [winner, row]);
-    });
-    table.origins.noteResult(cursor, rows);
+    cursor.pull(() => (list = share(list, read())));
     return list!;
   }, cursor.follow);
 }

@@ -9,7 +9,6 @@ import { addToGroup } from '../../../../crdts/ordered/groups.ts';
 import type { Value } from '../../../../crdts/encoding/value.ts';
 import { share } from '../../live/sharing.ts';
 import { withOwnSignal } from '../../../platform/system/abort.ts';
-import { soon } from '../../../platform/system/timers.ts';
 import type { Definition, Reference } from '../schema/definition.ts';
 import { type FieldValues, fieldValues } from '../reading/field-values.ts';
 import { fieldsReadFor, type Target, withCleared } from '../writing/edits.ts';
@@ -71,7 +70,7 @@ export class RemoteTable {
   constructor(definition: Definition, shows: 'shown' | 'stored' = 'shown') {
     const { columns } = definition;
     this.#shows = shows;
-    this.origins = new Origins(definition, soon);
+    this.origins = new Origins(definition);
     this.#definition = definition;
     this.#shape = { columns, trash: definition.trash };
     this.#prefix = `${definition.name}/`;

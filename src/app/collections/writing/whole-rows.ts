@@ -14,7 +14,7 @@ import { ID, suffixOf } from '../../../../crdts/rows/row-layout.ts';
 import { isChangedInPlace } from '../reading/mutable-parts.ts';
 import { outputsOf } from '../reading/rows.ts';
 import type { Column, Definition } from '../schema/definition.ts';
-import { isSame, keyOf, type Parts } from '../schema/equality.ts';
+import { isPlain, isSame, keyOf, type Parts } from '../schema/equality.ts';
 import { invalidRow, registerOf, type Target, updateEdits } from './edits.ts';
 
 /** The version of a row that some values were copied from (reading/origins.ts). */
@@ -25,7 +25,8 @@ export interface Origin {
   readonly isGuessed: boolean;
 }
 
-const OUTDATED = 'has changed since this copy of the row was read. Read the row again, or pass only the changed fields';
+const OUTDATED =
+  'has changed, and this copy of the row may be older than that. Pass only the fields that you have changed';
 
 export const outdated = (definition: Definition, fields: readonly string[]): HearsayError =>
   invalidRow(
@@ -43,6 +44,7 @@ export function changesSince(
   if (origin === undefined) return values;
   if (origin.isGuessed && isSame(values, origin.row) && !isChangedInPlace(origin.row))
     return changesOfUnchangedCopy(definition, target, origin, values);
+  if (origin.isGuessed && target.exists) refuseNewer(definition, target, origin, values as Parts);
   const changes = Object.entries(values).flatMap(([name, value]: [string, unknown]) => {
     const column = definition.columns.get(name);
     if (column === undefined) return [[name, value]];
@@ -61,6 +63,28 @@ export function changesSince(
     return [[name, { add: (value as number) - base }]];
   });
   return Object.fromEntries(changes) as object;
+}
+
+/**
+ * Another process may have read the copy, after the guessed origin. Then it has changes of others, which look like its own. They may
+ * be out of date by now, and its own edit may be a return to the guessed value.
+ */
+function refuseNewer(definition: Definition, target: Target, { row, saved }: Origin, values: Parts): void {
+  const columns = [...definition.columns.values()].filter(({ name }) => !saved.has(name));
+  // An addition or removal is an edit for certain.
+  const edited = columns.filter(
+    ({ name, type }) => !isSame(values[name], row[name]) && (type === 'register' || !isPlain(values[name])),
+  );
+  const hasMoved = (column: Column): boolean =>
+    !isChangedInPlace(row[column.name]) && !holds(target, column, row[column.name]);
+  if (!edited.some(hasMoved)) return;
+  const lacking = columns.filter((column) => hasMoved(column) && !holds(target, column, values[column.name]));
+  const isOneEdit = edited.length === 1 && lacking.includes(edited[0]!);
+  if (lacking.length > 0 && !isOneEdit)
+    throw outdated(
+      definition,
+      lacking.map(({ name }) => name),
+    );
 }
 
 /** Such a copy is a form without an edit, or sets the row back. So it may take back only what `update` has assigned here. */

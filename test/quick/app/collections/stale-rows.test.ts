@@ -4,18 +4,10 @@ import { describe, expect, test } from 'vitest';
 import { z } from 'zod';
 import { Client } from '../../../../src/api/client/index.ts';
 import { refusedActions } from '../../../../src/app/accounts/index.ts';
-import {
-  children,
-  collection,
-  counter,
-  defineCollection,
-  ref,
-  set,
-  stock,
-} from '../../../../src/app/collections/index.ts';
+import { collection, counter, defineCollection, set, stock } from '../../../../src/app/collections/index.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { freePort } from '../../../support/network/ports.ts';
-import { afterEachTidy, codeThrown, later, openStore } from '../../../support/stores.ts';
+import { afterEachTidy, codeThrown, openStore } from '../../../support/stores.ts';
 
 afterEachTidy();
 
@@ -40,7 +32,7 @@ describe.each(['store', 'client'])('a whole row that is saved through a %s', (wa
   test('writes only what differs from the row that was read', async () => {
     const { mine, theirs, row } = await openForm();
     await mine.get('other');
-    await mine.update('t', { ...row, title: 'Mend', votes: row.votes + 1, tags: ['home', 'new'] });
+    await mine.update('t', { ...row, title: 'Mend', votes: { add: 1 }, tags: { add: ['new'], remove: ['old'] } });
     const tags = ['home', 'new', 'urgent'];
     expect(theirs.get('t')).toEqual({ id: 't', title: 'Mend', done: true, votes: 4, tags, left: 4 });
   });
@@ -52,13 +44,22 @@ describe.each(['store', 'client'])('a whole row that is saved through a %s', (wa
     expect(theirs.get('t')).toEqual({ ...posted, title: 'Mend' });
   });
 
+  test('fails if it was read elsewhere, and the row has changed again since', async () => {
+    const { mine, theirs } = await openForm();
+    const posted = structuredClone(theirs.get('t')!);
+    await expect(async () => mine.update('t', { ...posted, done: false })).rejects.toThrow('done: has changed');
+    await theirs.update('t', { votes: { add: 1 } });
+    await expect(async () => mine.update('t', { ...posted, title: 'Mend' })).rejects.toThrow('votes: has changed');
+    expect(theirs.get('t')).toEqual({ ...posted, votes: 4 });
+  });
+
   test('counts once if it is saved twice, and can be changed and saved again', async () => {
     const { mine, theirs, row } = await openForm();
-    const form = { ...row, votes: row.votes + 1, tags: ['home', 'new'] };
+    const form = { ...row, tags: ['home', 'new'] };
     for (const _ of [1, 2]) await mine.update('t', form);
     form.tags.pop();
     await mine.update('t', { ...form, title: 'Mend' });
-    expect(theirs.get('t')).toMatchObject({ title: 'Mend', done: true, votes: 4, tags: ['home', 'urgent'] });
+    expect(theirs.get('t')).toMatchObject({ title: 'Mend', done: true, votes: 3, tags: ['home', 'urgent'] });
   });
 
   test('counts once after a double click', async () => {
@@ -137,12 +138,12 @@ describe.each(['store', 'client'])('a whole row that is saved through a %s', (wa
     expect(theirs.get('other')).toMatchObject({ title: 'Mend', done: true });
   });
 
-  test('can set back a change that was read', async () => {
-    const { mine, theirs, row } = await openForm();
-    const read = mine.get('t');
-    const fresh = read instanceof Promise ? await read : read;
-    await mine.update('t', { ...fresh, done: false, votes: 0, tags: row.tags, left: { add: 1 }, title: 'Again' });
-    expect(theirs.get('t')).toEqual({ ...row, title: 'Again' });
+  test('can toggle a field back and forth', async () => {
+    const { mine, theirs } = await openForm();
+    for (const done of [false, true, false]) {
+      await mine.update('t', { ...(await mine.get('t'))!, done });
+      expect(theirs.get('t')).toMatchObject({ done, votes: 3 });
+    }
   });
 
   test('fails if a newer version has been read, because it may also mean to set that back', async () => {
@@ -170,23 +171,7 @@ describe.each(['store', 'client'])('a whole row that is saved through a %s', (wa
   });
 });
 
-test('a row counts as fresh if a query has just returned it, but not if only a subscriber has read it', async () => {
-  const store = await openStore({ storage: 'memory' });
-  const [mine, theirs] = [collection(store, tasks), collection(store, defineCollection('tasks', fields()))];
-  for (const id of ['a', 'b']) await mine.insert({ id });
-  const query = mine.query();
-  later(query.subscribe(() => {}));
-  const [, old] = query.get();
-  for (const id of ['a', 'b']) await theirs.update(id, { done: true });
-  await nextTurn();
-  void mine.update('a', { title: 'Tea' });
-  expect(codeThrown(() => mine.update('b', { ...old!, title: 'Mend' }))).toBe('InvalidRow');
-  await nextTurn();
-  for (const row of query.get()) void mine.update(row.id, { ...row, done: false, title: 'Again' });
-  expect(theirs.count({ where: { done: false, title: 'Again' } }).get()).toBe(2);
-});
-
-test.each([true, false])('a count or a query of other rows makes no copy fresh (read again: %s)', async (isRead) => {
+test.each([true, false])('a copy that a query has overtaken reverts nothing (read again: %s)', async (isRead) => {
   const store = await openStore({ storage: 'memory' });
   const [mine, theirs] = [collection(store, tasks), collection(store, defineCollection('tasks', fields()))];
   await mine.insert({ id: 'a' });
@@ -197,23 +182,6 @@ test.each([true, false])('a count or a query of other rows makes no copy fresh (
   expect([mine.count({ where: { done: true } }).get(), mine.query({ where: { title: 'Tea' } }).get()]).toEqual([1, []]);
   expect(codeThrown(() => mine.update('a', { ...old, title: 'Mend' }))).toBe('InvalidRow');
   expect(theirs.get('a')?.done).toBe(true);
-});
-
-test('a row counts as fresh if any query of the turn has included it', async () => {
-  const store = await openStore({ storage: 'memory' });
-  const lists = defineCollection('lists', { name: '' });
-  const define = () => defineCollection('items', { title: '', done: false, list: ref(lists, { onDelete: 'cascade' }) });
-  const items = define();
-  const [parents, mine, theirs] = [collection(store, lists), collection(store, items), collection(store, define())];
-  const ids = Array.from({ length: 12 }, (_, i) => `row${i}`);
-  for (const id of ids) await Promise.all([parents.insert({ id }), mine.insert({ id, list: id })]);
-  const read = () =>
-    ids.map((id) => parents.query({ where: { id }, include: { all: children(items) } }).get()[0]!.all[0]!);
-  const held = read();
-  for (const id of ids) await theirs.update(id, { done: true });
-  await nextTurn();
-  for (const row of read()) void mine.update(row.id, { ...row, done: false, title: 'Again' });
-  expect(theirs.count({ where: { done: false, title: 'Again' } }).get()).toBe(held.length);
 });
 
 test('an instance that fills a cache is not changed', async () => {
