@@ -15,6 +15,7 @@ import { secondText, unheardText } from '../../src/api/diagnosis/freshness.ts';
 import { checkFreshness } from '../access/freshness.ts';
 import { WORDING } from '../formats/freshness-text.ts';
 
+const NONE: KeyCount = { count: 0, keys: [] };
 const WAIT = { waitMs: BACKUP_WAIT_MS };
 
 export async function listBackups({ json, ...options }: NodeOptions): Promise<void> {
@@ -138,7 +139,7 @@ export async function undelete(prefix: string, flags: UndeleteOptions): Promise<
     if (!json && plan.restored.count > 0) await print(`Brought back ${restoredText(result)}.`);
   }
   if (json) await printJson({ ...result, isDryRun: dryRun === true });
-  if (result.withoutContents.count > 0) process.exitCode = EXIT.failed;
+  if (result.withoutContents.count > 0 || result.withoutParent?.count > 0) process.exitCode = EXIT.failed;
 }
 
 async function noteTrash(prefix: string, options: NodeOptions): Promise<void> {
@@ -172,6 +173,8 @@ const restoredText = ({ restored, files }: Undeleted): string =>
 /** `latest` is the member's latest backup, if the plan has none. */
 function planLines(plan: Undeleted, latest: KeptBackup, withParts: boolean): string[] {
   const { backup, restored, summed, recounted, expiring, kept, withoutContents, earlier } = plan;
+  // A member of 0.6.0 does not report these.
+  const { withoutParent = NONE, missingParents = NONE } = plan as Partial<Undeleted>;
   const section = (title: string, { count, keys }: KeyCount): string[] => [
     ...(count > 0 ? [title] : []),
     ...keys.map((key) => `  ${oneLine(key)}`),
@@ -200,6 +203,11 @@ function planLines(plan: Undeleted, latest: KeptBackup, withParts: boolean): str
       kept,
     ),
     ...section(`The backup lacks the contents of ${counted(withoutContents.count, 'file')}:`, withoutContents),
+    ...section(
+      `To leave ${counted(withoutParent.count, 'key')} deleted, which would not show without a parent:`,
+      withoutParent,
+    ),
+    ...section('First bring back these parents, with "hearsay trash restore" or "hearsay undelete":', missingParents),
     ...(earlier.length > 0 ? ['Earlier deletes, which stay unless you choose their backup:'] : []),
     ...earlier.map(
       ({ backup: { id, createdMs }, count }) =>

@@ -1,4 +1,5 @@
 /** What the HTTP API needs from the backups that a member takes by itself. */
+import type { Catalog } from '../../core/schema/catalog.ts';
 import type { FileTransfer } from '../../runtime/backup/file-transfer.ts';
 import type {
   BackupChanges,
@@ -12,6 +13,7 @@ import type { ApiSpace } from './api-spaces.ts';
 export interface LiveSpace {
   readonly space: string | undefined;
   readonly target: FileTransfer;
+  readonly catalog: Catalog | undefined;
 }
 
 /** The methods that read a backup throw `NotFound`, `BackupBroken`, `BackupFailed`, `StorageFull` and `Overloaded`. */

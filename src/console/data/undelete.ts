@@ -111,6 +111,8 @@ function Plan({ plan, onPick }: { readonly plan: Undeleted; readonly onPick: OnP
     ${expiring && html`<${Keys} title="Keys whose old data ends at their new deadline" of=${expiring} />`}
     <${Keys} title="Keys that exist and stay without their removed parts" of=${kept} />
     <${Keys} title="Files whose contents the backup lacks" of=${withoutContents} />
+    <${Keys} title="Rows that stay deleted, because a parent is" of=${plan.withoutParent} />
+    <${Keys} title="Parents to bring back first" of=${plan.missingParents} />
     ${earlier.map(
       (each) => html`<p class=${each.count > restored.count ? 'notice warn' : 'muted small'}>
         Earlier: ${plural(each.count, 'key')} deleted after the backup of ${takenText(each.backup)}. To undo that, choose it above.
@@ -121,11 +123,12 @@ function Plan({ plan, onPick }: { readonly plan: Undeleted; readonly onPick: OnP
 
 interface KeysProps {
   readonly title: string;
-  readonly of: KeyCount;
+  /** A member of an earlier release omits some. */
+  readonly of?: KeyCount;
   readonly onPick?: OnPick;
 }
 
-function Keys({ title, of: { count, keys }, onPick }: KeysProps): VNode | null {
+function Keys({ title, of: { count, keys } = { count: 0, keys: [] }, onPick }: KeysProps): VNode | null {
   if (count === 0) return null;
   return html`<div>
     <strong>${title}: ${formatCount(count)}</strong>

@@ -1,4 +1,5 @@
 /** Routes about the backups that a member takes by itself: list and take them, read from them, and undelete. */
+import { hostOf } from '../../../../crdts/handles/host-owner.ts';
 import { HearsayError } from '../../../../crdts/errors/error.ts';
 import type { Value } from '../../../../crdts/encoding/value.ts';
 import type { ApiBackups, LiveSpace } from '../../types/api-backups.ts';
@@ -131,6 +132,11 @@ export const HISTORY_ROUTES: readonly Route[] = [
         },
         kept: { ...KEYS, description: 'Keys that exist, and lack parts that the backup has.' },
         withoutContents: { ...KEYS, description: 'Files whose contents the backup lacks.' },
+        withoutParent: {
+          ...KEYS,
+          description: 'Rows that stay deleted, because they would not show without a parent.',
+        },
+        missingParents: { ...KEYS, description: 'Those parents. Bring them back first.' },
         earlier: { ...list(object({ backup: BACKUP, count: COUNT })), description: 'Earlier deletes, newest first.' },
       }),
     ),
@@ -150,7 +156,11 @@ export const HISTORY_ROUTES: readonly Route[] = [
   },
 ];
 
-const liveOf = ({ space, store }: Call): LiveSpace => ({ space, target: transferOf(store) });
+const liveOf = ({ space, store }: Call): LiveSpace => ({
+  space,
+  target: transferOf(store),
+  catalog: hostOf(store).context?.trash?.catalog,
+});
 
 function backupsOf({ context: { store } }: Call): ApiBackups {
   const backups = runningNodeOf(store)?.backups;

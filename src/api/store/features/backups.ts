@@ -34,7 +34,7 @@ export function memberBackups(local: LocalSpace, options: BackupsConfig): Member
   });
   const copies = new BackupCopies(schedule, config.dir);
 
-  const undelete: ApiBackups['undelete'] = async ({ space, target }, asked) => {
+  const undelete: ApiBackups['undelete'] = async ({ space, target, catalog }, asked) => {
     const { prefix, withParts = false, addsAmounts = false, addsCounters = false, isDryRun = false, signal } = asked;
     const start = asked.isExact ? keyPrefix(prefix) : keysPrefix(prefix);
     await schedule.list();
@@ -53,6 +53,8 @@ export function memberBackups(local: LocalSpace, options: BackupsConfig): Member
         expiring: none,
         kept: none,
         withoutContents: none,
+        withoutParent: none,
+        missingParents: none,
         earlier,
       };
     const { backup, engine: source, release } = await copies.open(id, space);
@@ -69,6 +71,7 @@ export function memberBackups(local: LocalSpace, options: BackupsConfig): Member
         source,
         expired,
         target,
+        catalog,
         start,
         withParts,
         addsAmounts,

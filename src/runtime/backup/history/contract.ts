@@ -92,6 +92,10 @@ export interface Undeleted {
   readonly kept: KeyCount;
   /** The files that cannot come back, because the backup lacks their contents. */
   readonly withoutContents: KeyCount;
+  /** The rows that stay deleted, with their documents and files, because they would not show without `missingParents`. */
+  readonly withoutParent: KeyCount;
+  /** The deleted rows to bring back first. */
+  readonly missingParents: KeyCount;
   /** The backups before the 10 largest earlier deletes, newest first, each with the number of keys that are still missing. */
   readonly earlier: readonly { readonly backup: KeptBackup; readonly count: number }[];
 }

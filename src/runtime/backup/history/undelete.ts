@@ -23,6 +23,7 @@ import { turnOn } from '../../../../crdts/types/toggle.ts';
 import { descriptionIn, type FileDescription } from '../../../core/protocol/files.ts';
 import { MOVE_NOTES } from '../../../core/replica/data/expiry.ts';
 import { isFileItem } from '../../../core/replica/data/exported-item.ts';
+import type { Catalog } from '../../../core/schema/catalog.ts';
 import { slicesOf } from '../../../core/schema/deleting.ts';
 import { hashOf } from '../../files/records.ts';
 import { type RecordReader, storedContents } from '../../files/stored-contents.ts';
@@ -42,6 +43,7 @@ import {
   mayCountTwice,
   wasDeleted,
 } from './missing.ts';
+import { MissingParents } from './missing-parents.ts';
 import { unmarkingsOf } from './trashed-rows.ts';
 import type { BackupDirectory } from './backup-directory.ts';
 
@@ -147,6 +149,7 @@ export interface UndeleteParts {
   /** Its records that have expired since, and stay away. */
   readonly expired: ReadonlySet<Path>;
   readonly target: FileTransfer;
+  readonly catalog: Catalog | undefined;
   /** The prefix of the paths. */
   readonly start: Path;
   readonly withParts: boolean;
@@ -174,6 +177,8 @@ export class Undelete {
   readonly #expiring = new KeyTally();
   readonly #kept = new KeyTally();
   readonly #withoutContents = new KeyTally();
+  readonly #withoutParent = new KeyTally();
+  readonly #missingParents: MissingParents;
   /** The keys that have returned from the trash. They are counted already. */
   readonly #returned = new Set<Path>();
   #files = 0;
@@ -182,6 +187,7 @@ export class Undelete {
   constructor(parts: UndeleteParts) {
     this.#parts = parts;
     this.#source = recordsOf(parts.source);
+    this.#missingParents = new MissingParents(this.#source, parts.start, parts.catalog);
   }
 
   /** Throws the errors of a write, or the signal's reason. It is safe to repeat. */
@@ -203,6 +209,7 @@ export class Undelete {
     await this.#write([remember(true)]);
     if (!isDryRun && target.w !== undefined) await target.replicated({ copies: target.w, signal });
     const [restored, kept, withoutContents] = [this.#restored, this.#kept, this.#withoutContents];
+    const { found } = this.#missingParents;
     return {
       backup,
       restored,
@@ -212,6 +219,8 @@ export class Undelete {
       expiring: this.#expiring,
       kept,
       withoutContents,
+      withoutParent: this.#withoutParent,
+      missingParents: { count: found.size, keys: [...found].slice(0, KEYS_LISTED) },
     };
   }
 
@@ -264,7 +273,10 @@ export class Undelete {
       const key = keyPrefixOf(path);
       if (this.#current?.key !== key) {
         finish();
-        this.#takeFromTrash(key);
+        if (!this.#returned.has(key) && this.#missingParents.hide(key, live)) {
+          this.#withoutParent.add(key);
+          this.#current = { key, state: 'skipped', isMarked: false };
+        } else this.#takeFromTrash(key);
       }
       const current = (this.#current ??= this.#examine(path, live));
       const own = current.state === 'skipped' ? [] : editsFor(path, entries, live, current.state === 'missing');
