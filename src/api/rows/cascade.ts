@@ -17,6 +17,7 @@ import { indexNotReady } from '../../core/replica/rules/validation/reader.ts';
 import type { Belongings } from '../../core/schema/belongings.ts';
 import { planCascade, stepsOf } from '../../core/schema/cascade.ts';
 import type { Catalog, DescribedReference } from '../../core/schema/catalog.ts';
+import { DeletedChildren } from '../../core/schema/deleted-children.ts';
 import { coverIn, type DeleteSource, editsOfDelete, RETENTION_MS, slicesOf } from '../../core/schema/deleting.ts';
 import { existsAt, registerAt } from '../../core/schema/row-records.ts';
 import {
@@ -98,6 +99,25 @@ export function editsOfRowDelete(scope: DeleteScope, key: string, kind: DeleteSt
   return editsOfDelete(deleteSourceOf(host), cascade, { kind, id: newId(), atMs: host.nowMs(), retentionMs });
 }
 
+/** Returns a function that gives the batches which follow the forced purge of a row. See `DeletedChildren.purges`. */
+export function childPurger(
+  host: ReadingHost,
+  mayWrite: DeleteScope['mayWrite'],
+): (key: string, catalogs: readonly Catalog[]) => Edit[][] {
+  const markedUnder = (prefix: Path): Path[] => [
+    ...spaceOf(host).engine.marks.keysUnder(prefix),
+    ...draftedIn(host)
+      .map(keyPrefixOf)
+      .filter((key) => key.startsWith(prefix)),
+  ];
+  const children = new DeletedChildren(deleteSourceOf(host), markedUnder, mayWrite);
+  return (key, catalogs) => {
+    const slash = key.lastIndexOf('/');
+    const root = { collection: collectionIn(catalogs, key.slice(0, slash)), id: key.slice(slash + 1) };
+    return children.purges<Referrer>(root, ({ name }) => referrersIn(catalogs, name));
+  };
+}
+
 function collectionIn(catalogs: readonly Catalog[], name: string): Collection {
   const all = catalogs.flatMap((catalog) => catalog.collection(name) ?? []);
   return {
@@ -171,17 +191,19 @@ export interface SlicingHost<Written extends Writes> extends Pick<ApiHost, 'entr
 const UNAWAITED = { operationId: undefined, w: undefined, signal: undefined };
 
 /**
- * Writes the edits of a delete or restore. The first slice is the caller's write, and decides. The others follow the caller's
+ * Writes the edits of a delete, restore or purge, and then the batches in `later`. The first slice is the caller's write, and decides. The others follow the caller's
  * batch, in the same turn of the event loop. A slice that is refused leaves its rows as orphans, and is reported to `onRefusal`.
  */
 export function writeSlices<Written extends Writes>(
   host: SlicingHost<Written>,
   edits: readonly Edit[],
   onRefusal?: (error: HearsayError) => void,
+  later: readonly Edit[][] = [],
 ): Written {
-  const [first = [], ...rest] = slicesOf(edits);
-  if (rest.length === 0) return host.write(first);
-  const deletes = (): string => String(coverIn(host, keyPrefixOf(first[0]!.path))?.deletions.map(({ id }) => id) ?? '');
+  const [first = [], ...rest] = [...slicesOf(edits), ...later];
+  if (rest.length === 0 || first.length === 0) return host.write(first);
+  const deletes = (): string =>
+    String(coverIn(host, keyPrefixOf(first[0]!.path))?.deletions.map(({ id, kind }) => id + kind) ?? '');
   const before = deletes();
   let after = before;
   const writeIfApplied = (slice: readonly Edit[]): void => {

@@ -132,10 +132,12 @@ function rowStep(key: string, body: Body, caller: Call['caller']): Step {
     return { ...ofCascade, apply: (writer) => writer.restore(key) };
   }
   if (op === 'purge') {
-    checkFields(body, ['op', 'dependents', 'force']);
-    const outline = catalogOfOutline([
-      { ...(body['dependents'] as Belongings | undefined), name: splitRowKey(key)[0] },
-    ]);
+    checkFields(body, ['op', 'dependents', 'force', 'outline']);
+    const outline = catalogOfOutline(
+      (body['outline'] as Outline | undefined) ?? [
+        { ...(body['dependents'] as Belongings | undefined), name: splitRowKey(key)[0] },
+      ],
+    );
     return { ...ofCascade, apply: (writer) => writer.purge(key, body['force'] === true, outline) };
   }
   if (op !== 'insert' && op !== 'update')

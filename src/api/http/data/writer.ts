@@ -37,7 +37,7 @@ import { ColumnTypes } from './column-types.ts';
 import type { AskedType } from './kinds.ts';
 import { endOfOrder } from './order-end.ts';
 import { checkPut, isBlindPut, type Put, putValue } from './put.ts';
-import { type DeleteScope, deleteSourceOf, editsOfRowDelete, writeSlices } from '../../rows/cascade.ts';
+import { childPurger, type DeleteScope, deleteSourceOf, editsOfRowDelete, writeSlices } from '../../rows/cascade.ts';
 import { CheckedRow, checkRows, takenIdIssue, WARNINGS_MAX } from './rows/check.ts';
 import { RowRelations } from './rows/relations.ts';
 import { spaceOf } from '../../rows/lookups.ts';
@@ -88,6 +88,7 @@ export class Writer {
   readonly #call: Call;
   readonly #viewHost: BatchingHost;
   #knownCatalog: Catalog | undefined;
+  #childPurger: ReturnType<typeof childPurger> | undefined;
   /** By key. */
   readonly #rows = new Map<string, CheckedRow>();
   /** By collection. */
@@ -404,8 +405,19 @@ export class Writer {
   }
 
   purge(key: string, force: boolean, outline?: Catalog): void {
-    if (!this.#isInOldTrash(key))
-      return void this.host.write(editsOfPurge(deleteSourceOf(this.host), keyPrefix(key), force));
+    if (!this.#isInOldTrash(key)) {
+      const later = force
+        ? (this.#childPurger ??= childPurger(this.host, this.#mayWrite))(key, this.#catalogs(outline))
+        : [];
+      const warn = ({ message }: Error): unknown =>
+        this.#warnings.add(`${key}: some children that were deleted before it stay in the trash (${message})`);
+      return void writeSlices(
+        this.#viewHost,
+        editsOfPurge(deleteSourceOf(this.host), keyPrefix(key), force),
+        warn,
+        later,
+      );
+    }
     this.#rows.delete(key);
     void this.#writeDelete(key, editsOfRowDelete(this.#scope(key, outline), key, force ? 'erasing' : 'final'));
   }

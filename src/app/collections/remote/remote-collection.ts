@@ -398,8 +398,9 @@ export class RemoteCollection<F extends Fields> extends Opaque {
   #purge(ids: readonly string[], force: boolean, options: WriteOptions): Promise<Written> {
     const { documents, files, referrers } = this.definition;
     const dependents = { documents, files, hasReferrers: referrers.length > 0 };
+    const forced = force && { force, ...(referrers.length > 0 && { outline: outlineFrom(this.definition) }) };
     return this.#rows.batch(
-      ids.map((id) => ({ ...this.#operation('purge', id), dependents, ...(force && { force }) })),
+      ids.map((id) => ({ ...this.#operation('purge', id), dependents, ...forced })),
       options,
     );
   }

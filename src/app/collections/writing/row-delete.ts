@@ -81,17 +81,20 @@ function unindexedMarks({ access, touched }: Source): ReadonlyMap<string, readon
   return keys;
 }
 
+/** Returns a test of the user's right to a key. It reads the rights at its first call. */
+export function mayWriteIn({ store }: Source): (key: string) => boolean {
+  let writable: readonly Path[] | undefined;
+  return (key) =>
+    (writable ??= (rightsOf(store)?.write ?? ['']).map(keysPrefix)).some((prefix) => keyPrefix(key).startsWith(prefix));
+}
+
 /** Returns the edits that delete a row with its documents, files and cascading children, and clear the other references to them all. */
 export function editsOfRowDelete(parts: Parts, id: string, source = deleteSourceOf(parts.table.hub.source)): Edit[] {
   const { definition, hub } = parts.table;
   if (!existsAt(source, `${definition.name}/${id}`)) return [];
   const rows = { ...rowsIn(source), holds: parentsOf(hub).records.holds!, known: nothingKnown() };
-  let writable: readonly Path[] | undefined;
   // A child that the user may not write stays an orphan.
-  const mayWrite = (key: string): boolean =>
-    (writable ??= (rightsOf(hub.source.store)?.write ?? ['']).map(keysPrefix)).some((prefix) =>
-      keyPrefix(key).startsWith(prefix),
-    );
+  const mayWrite = mayWriteIn(hub.source);
   const cascade = cascadeFrom(definition, id, 'groups');
   for (const { referrer, parentIds, add } of cascade.searches) {
     const lookup = parts.of(referrer.child).indexes.lookupOf(referrer.column);

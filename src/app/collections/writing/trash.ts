@@ -6,7 +6,9 @@ import { isTrashed } from '../../../core/schema/row-state.ts';
 import type { Write } from '../../../runtime/node/write.ts';
 import { type Live, LiveValue } from '../../live/live.ts';
 import { unrecorded } from '../../live/unrecorded.ts';
-import type { Definition } from '../schema/definition.ts';
+import type { Source } from '../../live/source.ts';
+import { DeletedChildren } from '../../../core/schema/deleted-children.ts';
+import type { Definition, Reference } from '../schema/definition.ts';
 import { parentsOf } from '../relations/parents.ts';
 import { type AnyRow, type TrashedRow, type IsMissing, RowReader } from '../reading/rows.ts';
 import { compareRaw, invalidOption } from '../queries/sorting.ts';
@@ -14,7 +16,7 @@ import type { Table } from '../reading/table.ts';
 import type { SpaceAccess } from '../../../api/access/contract.ts';
 import { reservationOf, rowExists } from '../../../core/schema/row-changes.ts';
 import { areRestorable, deletionsHiding, editsOfPurge, notInTrash, slicesOf } from '../../../core/schema/deleting.ts';
-import { deleteRow, deleteSourceOf, restoreRow } from './row-delete.ts';
+import { deleteRow, deleteSourceOf, mayWriteIn, restoreRow } from './row-delete.ts';
 import { type Parts, partsOf } from '../parts.ts';
 import { endOfPrefix, keyPrefix, keyPrefixOf, type Path, TYPE_BYTES } from '../../../../crdts/encoding/path.ts';
 import type { Edit } from '../../../../crdts/records/records.ts';
@@ -23,7 +25,7 @@ import { rowOfRecords } from '../reading/row-records.ts';
 import { share } from '../../live/sharing.ts';
 
 export interface PurgeOptions {
-  /** Members also erase the row's children at once, and do not wait for devices that may have moved one out. Default: false. */
+  /** Members also erase the row's children at once, including those that were deleted before it, and do not wait for devices that may have moved one out. Default: false. */
   readonly force?: boolean | undefined;
 }
 
@@ -73,15 +75,32 @@ export function purgeRows(host: SpaceAccess, parts: Parts, ids: readonly string[
   if (source.isWriting) throw invalidOption('A purge cannot be part of a batch.');
   const records = deleteSourceOf(source);
   const write = (edits: readonly Edit[]): Write => unrecorded(source, () => host.write(edits), true);
+  const children = new DeletedChildren(records, (prefix) => markedUnder(source, prefix), mayWriteIn(source));
   return table.hub.wakingOnce(() => {
     const writes: Write[] = [];
+    const failures: unknown[] = [];
     for (const group of purgeGroupsOf(ids.filter((id) => table.canHave(id)))) {
       for (const id of group)
         if (isMarked(table, id)) unrecorded(source, () => deleteRow(host, parts, id), true).catch(() => {});
       parentsOf(table.hub).purging(group.map((id) => `${table.definition.name}/${id}`));
       const edits = group.flatMap((id) => editsOfPurge(records, keyOf(table, id), force));
-      if (edits.length > 0) writes.push(...slicesOf(edits).map(write));
+      const later = (force ? group : []).flatMap((id) =>
+        children.purges<Reference>({ collection: table.definition, id }, ({ referrers }) => referrers),
+      );
+      const own = edits.length > 0 ? slicesOf(edits).map(write) : [];
+      // If the purge is refused, so are those of the children.
+      const purge = source.isLeaf ? (own[0]?.currentDots.slice(0, 1) ?? []) : [];
+      writes.push(...own);
+      for (const [first, ...rest] of later) {
+        try {
+          write([{ ...first!, dependsOn: [...(first!.dependsOn ?? []), ...purge] }, ...rest]).catch(() => {});
+        } catch (error) {
+          // A repeated call could not find the other children, because their parent is gone.
+          failures.push(error);
+        }
+      }
     }
+    if (failures.length > 0) throw failures[0] as Error;
     return writes;
   });
 }
@@ -115,16 +134,19 @@ function trashedRow(table: Table, id: string, isMissing: IsMissing): TrashedRow<
   return row && Object.freeze({ row, trashedMs: deletions.at(-1)!.atMs });
 }
 
+/** Returns the prefixes of the keys with marks, and maybe others. */
+const markedUnder = (source: Source, prefix: Path): Path[] =>
+  [
+    ...(source.shared.replica?.markedKeys(prefix) ?? []),
+    ...Array.from(source.overlaid(prefix), keyPrefixOf),
+    ...(source.touched ?? []).map(keyPrefixOf),
+  ].filter((key) => key.startsWith(prefix));
+
 export function liveTrash({ table, indexes }: Parts): Live<readonly TrashedRow<AnyRow>[]> {
   const { definition, hub } = table;
   const { source } = hub;
   const allIds = (): string[] => {
-    const keys = [
-      ...(source.shared.replica?.markedKeys(table.prefix) ?? []),
-      ...Array.from(source.overlaid(table.prefix), keyPrefixOf),
-      ...(source.touched ?? []).map(keyPrefixOf),
-    ];
-    const ids = keys.flatMap((key) => (key.startsWith(table.prefix) && table.idOf(key + TYPE_BYTES.map)) || []);
+    const ids = markedUnder(source, table.prefix).flatMap((key) => table.idOf(key + TYPE_BYTES.map) ?? []);
     return definition.trash === undefined ? ids : [...ids, ...indexes.trashedIds()];
   };
   // A deleted row is in no index, so nothing reports it when its parent comes or goes.

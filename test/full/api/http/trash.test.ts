@@ -2,6 +2,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test, vi } from 'vitest';
+import { nameAt } from '../../../../crdts/encoding/path.ts';
 import { createProgram } from '../../../../bin/program.ts';
 import { Client } from '../../../../src/api/client/index.ts';
 import {
@@ -182,6 +183,25 @@ describe.each(['rules', 'a push', 'nowhere'] as const)('a client, with a schema 
     await collection(client, projects).purge('a', { force: true });
     await expect.poll(() => [...accessOf(store).shared.replica!.markedKeys('')]).toEqual([]);
   });
+
+  test.each(['client', 'store'])(
+    'has the children that were deleted earlier erased by the forced purge of a %s',
+    async (way) => {
+      const { store, client } = await memberWith(source);
+      const owner = way === 'client' ? client : (store as never);
+      await collection(owner, tasks).insert({ id: 'c', project: 'a' });
+      await collection(owner, comments).insert({ id: 'c', task: 'c' });
+      for (const id of ['a', 'b']) await collection(owner, tasks).delete(id);
+      await collection(owner, comments).delete('c');
+      await collection(owner, projects).purge('b', { force: true });
+      await collection(owner, projects).delete('a');
+      await collection(owner, projects).purge('a', { force: true });
+      const { replica } = accessOf(store).shared;
+      await expect
+        .poll(() => Array.from(replica!.markedKeys(''), (key) => nameAt(key, 0)))
+        .toEqual(['comments/b', 'tasks/b']);
+    },
+  );
 });
 
 describe.each(['rules', 'a push'] as const)('a script, with a schema from %s', (source) => {
@@ -266,6 +286,23 @@ describe.each(['rules', 'a push'] as const)('a script, with a schema from %s', (
     await command('trash', 'purge', 'projects/a', '--force');
     expect(await command('trash', 'ls', 'projects')).toContain('The trash is empty');
   });
+});
+
+test.each([
+  ['nowhere', 'with it'],
+  ['a push', 'before it'],
+  ['rules', 'and purged'],
+] as const)('an undelete with a schema from %s names the parent of a row that was deleted %s', async (source, when) => {
+  const { client, command } = await memberWith(source);
+  await command('backups', 'now');
+  for (const id of when === 'before it' ? ['a', 'b'] : ['b']) await collection(client, tasks).delete(id);
+  await collection(client, projects).delete('a');
+  if (when === 'and purged') await collection(client, projects).purge('a', { force: true });
+  later(() => void (process.exitCode = undefined));
+  expect(await command('undelete', 'tasks/', '--yes')).toMatch(/parents.*\n  projects\/a\n[^]*Brought back 2 keys/);
+  expect([process.exitCode, await client.rows.get('tasks/a')]).toMatchObject([1, { fields: [] }]);
+  for (const prefix of ['projects/', 'tasks/']) await command('undelete', prefix, '--yes');
+  expect(await collection(client, tasks).count()).toBe(2);
 });
 
 test('store.delete erases a row whose collection is unknown, and deletes it once the program uses that', async () => {

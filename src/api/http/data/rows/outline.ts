@@ -23,7 +23,7 @@ export const OUTLINE: Schema = {
     { maxItems: 200 },
   ),
   description:
-    "For the delete of a row: its collection and those that the cascade reaches. It adds to the member's schema.",
+    "For the delete or forced purge of a row: its collection and those that the cascade reaches. It adds to the member's schema.",
 };
 
 /** Throws `InvalidRequest`. */
