@@ -1,6 +1,6 @@
 /** The commands for strings and integers. data/cell.ts explains how they merge. */
 import { Place } from '../../../../crdts/handles/handles.ts';
-import { appDataError, isAppData } from '../data/app-data.ts';
+import { appDataError, isRow } from '../data/app-data.ts';
 import type { Key } from '../data/key.ts';
 import { isInt64 } from '../data/values.ts';
 import { type Bytes, OK, RedisError, type Reply } from '../replies.ts';
@@ -49,10 +49,10 @@ function ttlMsIn(call: Call, { time }: Options): number | undefined {
 }
 
 /** Replaces all types of the key. Without `ttlMs`, it no longer expires. */
-function replace({ keyspace, transaction }: Call, key: Key, bytes: Bytes, ttlMs?: number | 'keep'): void {
+function replace({ transaction }: Call, key: Key, bytes: Bytes, ttlMs?: number | 'keep'): void {
   const prefix = Place.prefixOf(key);
-  // A client may share a register or counter with an app. Any other data of an app would be erased, not assigned.
-  if (key.hasOtherTypes && isAppData(keyspace, transaction, prefix))
+  // The member may not know the row's collection.
+  if (isRow(transaction, prefix))
     throw appDataError(prefix, 'A string would erase it. Use another key, or delete this one with "hearsay del".');
   if (typeof ttlMs === 'number' && ttlMs <= 0) return key.remove();
   if (ttlMs === 'keep') key.keepTtl();

@@ -49,8 +49,15 @@ function isOfRow(catalog: Catalog, transaction: Transaction, prefix: Path): bool
   const name = nameAt(prefix, 0);
   for (let slash = name.indexOf('/'); slash >= 0; slash = name.indexOf('/', slash + 1))
     if (catalog.collection(name.slice(0, slash)) !== undefined) return true;
+  return isRow(transaction, prefix) || name.endsWith(MARKER_KEY_END);
+}
+
+/** True for a map under a key such as `tasks/1`, whose field `id` is `1`. */
+export function isRow(transaction: Transaction, prefix: Path): boolean {
+  if (!prefix.includes('/')) return false;
+  const name = nameAt(prefix, 0);
   const id = readRecord(transaction, typed(prefix, 'map') + ID_SUFFIX, registerValue);
-  return id === name.slice(name.lastIndexOf('/') + 1) || name.endsWith(MARKER_KEY_END);
+  return id === name.slice(name.lastIndexOf('/') + 1) && new Key(transaction, prefix).has();
 }
 
 const isString = (tag: number | undefined): boolean => tag === TEXT || tag === BYTES;

@@ -65,11 +65,6 @@ export class Key extends ExpiringKey<void> {
     return TYPES.find((type) => types.includes(type));
   }
 
-  /** Whether it has more than a string. */
-  get hasOtherTypes(): boolean {
-    return !this.#transaction.live.plainKeys.isPlain(this.prefix) && this.#types().some((type) => type !== 'string');
-  }
-
   /** Returns whether the key exists. Throws if it has only other types. */
   expect(type: KeyType): boolean {
     const path = this.#anyPath();
