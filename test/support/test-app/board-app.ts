@@ -241,7 +241,10 @@ export function boardApp({
         saveForm: ({ collections, random }) => {
           const all = collections.cards.query().get();
           const card = all.length === 0 ? undefined : random.pick(all);
-          return card && collections.cards.update(card.id, { ...card, title: titleOf(random), colour: 'red' });
+          if (card === undefined) return undefined;
+          // Outside a browser, a whole row with two edits is refused if one of them returns to an earlier value.
+          const form = card.colour === 'red' ? card : { id: card.id, colour: 'red' };
+          return collections.cards.update(card.id, { ...form, title: titleOf(random) });
         },
       },
     },

@@ -322,10 +322,11 @@ test('a form that is out of date does not transform its values again', async () 
   void rows.update('x', { price: 7 });
   const save = (): unknown => rows.update('x', { ...form, title: 'tea' });
   expect(codeThrown(save)).toBe('InvalidRow');
-  // After this read, the old price counts as a change back.
+  // After this read, a single edit counts as a change back.
   expect(rows.get('x')?.price).toBe(700);
-  save();
-  expect(rows.get('x')).toEqual({ id: 'x', title: 'tea', price: 500 });
+  expect(codeThrown(save)).toBe('InvalidRow');
+  void rows.update('x', form);
+  expect(rows.get('x')).toEqual({ id: 'x', title: '', price: 500 });
 });
 
 test('an output that the app has changed in place is a new value', async () => {
