@@ -14,6 +14,7 @@ import { DEADLINE_FIELD, deadlinePath, isDeadlinePath } from '../../../../crdts/
 import { deadlineOf } from '../../../../crdts/deadlines/deadline.ts';
 import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { type Host, isPresent } from '../../../../crdts/handles/handles.ts';
+import { readRecord, removalOf } from '../../../../crdts/handles/host.ts';
 import {
   checkedPath,
   elementPath,
@@ -29,9 +30,9 @@ import { Ledger } from '../../../../crdts/stocks/stock-ledger.ts';
 import { isStockField } from '../../../../crdts/stocks/stock-path.ts';
 import { editsOfNewStock } from '../../../../crdts/stocks/stock-records.ts';
 import { replaceChunks } from '../../../../crdts/types/chunks.ts';
-import { counterValue } from '../../../../crdts/types/counter.ts';
+import { counterValue, isCounterPresent } from '../../../../crdts/types/counter.ts';
 import { importedAdditions } from '../../../../crdts/rows/imported-counter.ts';
-import { byPrecedence, encodeValue, overwrite } from '../../../../crdts/types/register.ts';
+import { byPrecedence, encodeValue, overwrite, registerValue } from '../../../../crdts/types/register.ts';
 import { isOn, turnOn } from '../../../../crdts/types/toggle.ts';
 import { prefixOf } from '../../inspect/names.ts';
 import { coverIn } from '../../schema/deleting.ts';
@@ -57,20 +58,44 @@ export interface ImportResult {
 export function importItems(host: Host<unknown>, items: readonly ExportedItem[], hasContents: boolean): ImportResult {
   const result = { written: 0, unchanged: 0, expired: 0, keptStocks: 0 };
   const skippedFiles: string[] = [];
-  for (const item of items) {
+  for (const [at, item] of items.entries()) {
     if (isContents(item)) continue;
     if (hasKeyExpired(item, host.nowMs())) {
       result.expired++;
       continue;
     }
     removeExpired(host, item);
-    const outcome = item.type === 'stock' ? importStock(host, item) : importItem(host, item, hasContents);
+    let outcome = item.type === 'stock' ? importStock(host, item) : importItem(host, item, hasContents);
+    if (outcome !== 'expired' && removeOtherPart(host, items, at)) outcome = 'written';
     if (outcome === undefined) skippedFiles.push(item.key);
     else result[outcome]++;
     if (outcome === 'written' || outcome === 'unchanged') importDeadline(host, item, outcome === 'written');
   }
   const { keptStocks, ...counts } = result;
   return { ...counts, ...(keptStocks > 0 && { keptStocks }), ...(skippedFiles.length > 0 && { skippedFiles }) };
+}
+
+const isIntegerText = (value: unknown): boolean => typeof value === 'string' && /^(0|-?[1-9]\d{0,18})$/.test(value);
+
+/**
+ * An integer of a Redis client is the sum of a counter and a register's text (src/api/redis/data/cell.ts). If the items have only one
+ * of them, this removes the other, and returns true. An export has the counter just before the register. So the counter of a first
+ * item stays, because the previous call may have imported it.
+ */
+function removeOtherPart(host: Host<unknown>, items: readonly ExportedItem[], at: number): boolean {
+  const { key, fields = [], type, value } = items[at]!;
+  if (type !== 'counter' && !(type === 'register' && at > 0 && isIntegerText(value))) return false;
+  const [place, other] = [prefixOf(key, fields), type === 'counter' ? 'register' : 'counter'] as const;
+  const isOther = (item: ExportedItem | undefined): boolean =>
+    item?.type === other && item.key === key && prefixOf(key, item.fields ?? []) === place;
+  const path = typed(place, other);
+  const isPart =
+    other === 'counter'
+      ? readRecord(host, path, isCounterPresent)
+      : isIntegerText(readRecord(host, path, registerValue));
+  if (!isPart || items.some(isOther)) return false;
+  host.write([removalOf(path)]);
+  return true;
 }
 
 function hasKeyExpired(item: ExportedItem, nowMs: number): boolean {

@@ -8,6 +8,7 @@ import type { Store } from '../../../../src/index.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { openRedis, type Resp } from '../../../support/api/redis.ts';
 import { openMember } from '../../../support/features/spaces.ts';
+import { collect } from '../../../support/collect.ts';
 import { afterEachTidy, later, temporaryDir } from '../../../support/stores.ts';
 
 afterEachTidy();
@@ -130,4 +131,14 @@ test('types and deadlines from before a restart count, during the survey and aft
   }
   const countOf = rangeReads();
   expect([await redis.ask('SET k002 again'), countOf('k002')]).toEqual(['+OK', 0]);
+});
+
+test.each([1, 100])('an import in calls of %i items brings back the integers of its export', async (size) => {
+  const [redis, store] = await openRedis();
+  await redis.all('INCRBY a 5', 'SET b 5', 'SET c 2', 'INCRBY c 3', 'HINCRBY h f 5');
+  const items = await collect(store.export());
+  await redis.all('SET a 100', 'INCR b', 'INCR c', 'HSET h f 100');
+  for (let at = 0; at < items.length; at += size) await store.import(items.slice(at, at + size));
+  // The first item of a call keeps its counter.
+  expect(await redis.all('MGET a b c', 'HGET h f')).toEqual([['5', size === 1 ? '6' : '5', '5'], '5']);
 });
