@@ -3,7 +3,7 @@
  *
  * Every node runs the production `FailureDetector`. Time, links, pauses, dialling and faults are simulated. The model
  * is not tuned to the detector: a link only maps a send time to an arrival time. `npm run detector` runs all
- * `TRACES`, and docs/internals/FAILURE-DETECTION.md summarizes the results.
+ * `TRACES`, and docs/reference/PERFORMANCE.md summarizes the results.
  *
  * After a pause, a node handles its overdue timer before the waiting messages, which is the less favourable order. All
  * randomness comes from the seed.

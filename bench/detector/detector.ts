@@ -1,6 +1,6 @@
 /**
  * `npm run detector`: runs the failure detector alone against generated traces (detector-traces.ts), and prints the
- * tables that docs/internals/FAILURE-DETECTION.md summarizes.
+ * tables that docs/reference/PERFORMANCE.md summarizes.
  *
  *     npm run detector                        100 simulated pair-days of each trace, two minutes or so
  *     npm run detector -- --pair-days 5       less of everything

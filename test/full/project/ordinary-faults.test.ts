@@ -5,6 +5,7 @@
 import { cpSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
+import { collection, defineCollection } from '../../../src/app/collections/index.ts';
 import { type Authorize, generateKey, issueToken, restoreCluster, type Store } from '../../../src/index.ts';
 import { eventually } from '../../support/eventually.ts';
 import { freePort } from '../../support/network/ports.ts';
@@ -58,6 +59,19 @@ test('F152: a restore brings back a user whom a device shows as removed', async 
     expect(await keysOfMemberAndAnn('tasks/')).toEqual([['tasks/1'], ['tasks/1']]);
     expect(await keysOfMemberAndAnn('members/')).toEqual([['members/ann', 'members/bob'], ['members/ann']]);
   });
+});
+
+test("F180: a server that saves an old copy without an edit reverts a colleague's change that it has read", async () => {
+  const store = await openStore({ storage: 'memory' });
+  // Each definition reads for itself, like another process.
+  const tasks = () => collection(store, defineCollection('tasks', { title: '', done: false }));
+  const [server, colleague] = [tasks(), tasks()];
+  await server.insert({ id: 'a', title: 'Dig' });
+  const form = structuredClone(server.get('a')!);
+  await colleague.update('a', { done: true });
+  expect(server.get('a')?.done).toBe(true);
+  await server.update('a', form);
+  expect(colleague.get('a')?.done).toBe(false);
 });
 
 test('F103: the shares add up to more than is left while the member with the largest is off', () => {
