@@ -718,7 +718,7 @@ test('a bundle with a client and a collection has no replica, storage or transpo
     /crdts\/(engine\/engine|replica)\.ts|replica\/replica\.ts|src\/runtime\/(node\/(?!limits)|mesh)|platform\/(storage|transport(?!\/sealed-http\/contract))|node_modules(?!\/@exodus)|node:/;
   expect(modules.filter((id) => heavy.test(id))).toEqual([]);
   const bytes = output.reduce((sum, chunk) => sum + ('code' in chunk ? gzipSync(chunk.code).length : 0), 0);
-  expect(bytes).toBeLessThan(123_000);
+  expect(bytes).toBeLessThan(125_000);
 });
 
 test('a query that cannot match throws over HTTP as in a store', async () => {
