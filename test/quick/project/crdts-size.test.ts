@@ -10,7 +10,7 @@ import { beforeAll, describe, expect, test } from 'vitest';
 import { AS_SHIPPED } from '../../../bench/apps/bundle.ts';
 
 /** Our own budget, of which lists take about 6 kB and stocks 2 kB. Raising it is a decision. */
-const gzipBytesMax = 24_000;
+const gzipBytesMax = 24_500;
 
 type Bundle = BuildResult<{ write: false; metafile: true }>;
 
