@@ -8,7 +8,8 @@ import { addToGroup } from '../../../crdts/ordered/groups.ts';
 import type { Edit } from '../../../crdts/records/records.ts';
 import { isId } from '../../../crdts/rows/row-layout.ts';
 import { type CascadeReferrer, type CascadeRow, planCascade, stepsOf } from './cascade.ts';
-import { type DeleteSource, deletionsHiding, editsOfPurge, slicesOf } from './deleting.ts';
+import { coverIn, type DeleteSource, deletionsHiding, editsOfPurge, slicesOf } from './deleting.ts';
+import { existsAt } from './row-records.ts';
 import { isCascading, type RowReference, rowsIn } from './row-state.ts';
 
 type Referrer = CascadeReferrer & Pick<RowReference, 'column'>;
@@ -33,7 +34,9 @@ export class DeletedChildren {
    * own, because a rule may let a user purge the row, but not a child that somebody else has deleted.
    */
   purges<R extends Referrer>(root: CascadeRow<R>, referrersOf: (parent: R['child']) => readonly R[]): Edit[][] {
-    if (deletionsHiding(this.#source, keyPrefix(`${root.collection.name}/${root.id}`)).length === 0) return [];
+    const name = `${root.collection.name}/${root.id}`;
+    // A row that was purged without force has lost its values, but still has its mark.
+    if (coverIn(this.#source, keyPrefix(name)) === undefined || existsAt(this.#source, name)) return [];
     const cascade = planCascade(root, (parent) => referrersOf(parent).filter(isCascading), 'groups');
     const steps = [...stepsOf(cascade, (referrer, id) => this.#idsByParent(referrer).get(id) ?? [])];
     const goesWithParent = (key: string): boolean =>

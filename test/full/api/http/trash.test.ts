@@ -184,9 +184,9 @@ describe.each(['rules', 'a push', 'nowhere'] as const)('a client, with a schema 
     await expect.poll(() => [...accessOf(store).shared.replica!.markedKeys('')]).toEqual([]);
   });
 
-  test.each(['client', 'store'])(
-    'has the children that were deleted earlier erased by the forced purge of a %s',
-    async (way) => {
+  test.each(['client', 'store'].flatMap((way) => ['deleted', 'purged'].map((state) => [way, state])))(
+    'has the children that were deleted earlier erased when a %s forces the purge of a %s row',
+    async (way, state) => {
       const { store, client } = await memberWith(source);
       const owner = way === 'client' ? client : (store as never);
       await collection(owner, tasks).insert({ id: 'c', project: 'a' });
@@ -195,6 +195,7 @@ describe.each(['rules', 'a push', 'nowhere'] as const)('a client, with a schema 
       await collection(owner, comments).delete('c');
       await collection(owner, projects).purge('b', { force: true });
       await collection(owner, projects).delete('a');
+      if (state === 'purged') await collection(owner, projects).purge('a');
       await collection(owner, projects).purge('a', { force: true });
       const { replica } = accessOf(store).shared;
       await expect
