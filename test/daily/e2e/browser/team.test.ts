@@ -178,6 +178,9 @@ test.skipIf(command === undefined)('two users work in a team, until one is demot
   await bob.goto(kitchen);
   line.mend();
   await hasTasks(ann, ['Order <b>tea</b>']);
+  // These entries move the tabs down, so a click that comes before them can miss.
+  const handedBack = ann.getByRole('region', { name: 'Not saved' });
+  for (const text of ['receipt.txt', 'It is paid']) await has(handedBack, text);
   for (const page of [ann, bob]) await go(page, 'Recently deleted');
   await has(bob.getByRole('list', { name: 'Recently deleted' }), 'Descale');
   expect(await bob.locator('main').evaluate((main) => main.scrollWidth - main.clientWidth)).toBe(0);
@@ -187,7 +190,6 @@ test.skipIf(command === undefined)('two users work in a team, until one is demot
   await has(bob.locator('.task .title'), 'Descale2 comments2 files');
   for (const page of [ann, bob]) await click(page, 'Open: Descale');
   expect(await download(bob, 'receipt.txt')).toBe('Paid');
-  const handedBack = ann.getByRole('region', { name: 'Not saved' });
   expect(await handedBack.count()).toBe(0);
 
   // A file that a purge has not seen is handed back.
