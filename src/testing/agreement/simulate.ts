@@ -1,4 +1,15 @@
-/** Runs the simulation of agreement for a series of seeds, and reports what it reached and what failed. */
+/**
+ * Runs the simulation of agreement for a series of seeds, and reports what it reached and what failed. Every run checks these:
+ *
+ * - The calls on each key are linearizable. A write with `OutcomeUnknown` may take effect later or never. After any other error it never does.
+ * - All answers and views fit one history. No request is executed twice, and no view goes back.
+ * - A leaf gets and shows only decided rows under its prefixes. No row goes back while it runs, and its view ends equal to the table.
+ * - Tokens only grow, and nobody trusts a lease or a claim that has ended.
+ * - No acknowledged job is lost, runs early, overtakes an older one, or exceeds its attempts. Only its last claim can finish it.
+ * - After the last fault, service resumes and every waiter gets its turn. Only a lost or cloned disk, or an earlier recovery, may require a recovery.
+ *
+ * After a recovery that may have lacked an intact majority, each epoch is checked by itself.
+ */
 import { formatSeries, runSeries, type SeriesOptions, type SeriesReport } from '../kit/series.ts';
 import { FAULTS, Faults } from './faults.ts';
 import { LeafViews } from './leaf-views.ts';
