@@ -18,9 +18,9 @@ test('the changelog lists each release with its commit', () => {
   expect(rows).toEqual(newestFirst);
 });
 
-test('the changelog has a section for this release and the previous one', () => {
+test('the changelog has a section for this release, and for no other', () => {
   const sections = Array.from(textAt('CHANGELOG.md').matchAll(/^## (\d.*)/gm), ([, name]) => name);
-  expect(sections).toEqual(newestFirst.slice(0, 2).map(({ name }) => name));
+  expect(sections).toEqual(newestFirst.slice(0, 1).map(({ name }) => name));
 });
 
 test('a node states the version of the package to its peers', () => {
