@@ -120,7 +120,7 @@ export async function invite({ dir, json, ...options }: InviteOptions): Promise<
     ...(isOnSwarm ? [withVariable('HEARSAY_KEY', key.text(), `${start} --swarm`)] : []),
   ];
   if (json) return printJson({ key: key.text(), addresses, lines, setup });
-  if (lines.length === 0 && status?.peers.swarm === undefined) throw outOfReach();
+  if (lines.length === 0 && status?.peers.swarm === undefined) throw outOfReach(' To save the key, add --json.');
   const use =
     lines.length > 0 ? 'Run this on another machine' : 'Pass it to open(), with the bootstrap nodes of your DHT';
   note(`Anyone who has this key can join the cluster as a member. ${use}:`);
@@ -156,9 +156,9 @@ const outsideAddressesOf = (status: Status | null): string[] =>
 
 const isOutside = (url: string): boolean => !isLoopbackHost(new URL(url).hostname);
 
-const outOfReach = (): Failure =>
+const outOfReach = (more = ''): Failure =>
   new Failure(EXIT.failed, 'AddressUnavailable', 'Other machines cannot reach this node.', {
-    hint: 'Restart it with --lan or --host 0.0.0.0 (in a program, the option listen.host). Behind a proxy, pass the URL of the proxy with --address instead.',
+    hint: `Restart it with --lan or --host 0.0.0.0 (in a program, the option listen.host). Behind a proxy, pass the URL of the proxy with --address instead.${more}`,
   });
 
 export async function inviteToApp({ dir, json, qr, name, ...options }: InviteOptions): Promise<void> {

@@ -16,19 +16,32 @@ export function refuseWriteOptions(argument: unknown): void {
   throw new HearsayError('InvalidOption', text, { option });
 }
 
-/** The opposite mistake, in a write over HTTP. Throws `InvalidOption`. */
-export function refuseOperationId(options: object): void {
-  if (Reflect.get(options, 'operationId') === undefined) return;
-  const text = 'A write over HTTP has no option operationId. Pass idempotencyKey instead.';
-  throw new HearsayError('InvalidOption', text, { option: 'operationId' });
+/** Reads and writes over HTTP may share one object of these. */
+const REQUEST_OPTIONS = ['r', 'w', 'sloppy', 'timeoutMs', 'idempotencyKey', 'signal'];
+
+/**
+ * Throws `InvalidOption` for the opposite mistake, and for any other option that a call over HTTP would ignore. An instance of a
+ * class passes, such as a `Request`, which gives its `signal`.
+ */
+export function checkRequestOptions(options: object, others: readonly string[] = []): void {
+  if (Reflect.get(options, 'operationId') !== undefined) {
+    const text = 'A write over HTTP has no option operationId. Pass idempotencyKey instead.';
+    throw new HearsayError('InvalidOption', text, { option: 'operationId' });
+  }
+  if (Object.getPrototypeOf(options) !== Object.prototype) return;
+  const given = Object.entries(options).filter(([, value]) => value !== undefined);
+  checkOptionNames(Object.fromEntries(given), [...REQUEST_OPTIONS, ...others]);
 }
 
 const PAGE_OPTIONS = ['after', 'until', 'limit', 'reverse'];
 
 /** Throws `InvalidOption` for an option of a listing that is neither one of a page nor in `others`. A misspelt bound would list everything. */
 export function checkPageOptions(options: object | undefined, others: readonly string[] = []): void {
-  if (options === undefined) return;
-  const names = [...PAGE_OPTIONS, ...others];
+  if (options !== undefined) checkOptionNames(options, [...PAGE_OPTIONS, ...others]);
+}
+
+/** Throws `InvalidOption` unless `options` is an object that has only these names. */
+export function checkOptionNames(options: object, names: readonly string[]): void {
   const isObject = typeof options === 'object' && options !== null;
   const option = isObject ? Object.keys(options).find((name) => !names.includes(name)) : 'options';
   if (option === undefined) return;

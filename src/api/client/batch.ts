@@ -1,5 +1,5 @@
 /** Sends several operations in one request, which the node applies atomically (src/api/http/routes/batch.ts). */
-import { refuseOperationId } from '../../../crdts/handles/misplaced-options.ts';
+import { checkRequestOptions } from '../../../crdts/handles/misplaced-options.ts';
 import type { FieldEdit } from '../../../crdts/rows/row-layout.ts';
 import type { Value } from '../../../crdts/encoding/value.ts';
 import { bodyEncoder, type Encode } from './body.ts';
@@ -71,7 +71,7 @@ export async function sendBatch(
   operations: readonly BatchOperation[],
   options: WriteOptions = {},
 ): Promise<Written> {
-  refuseOperationId(options);
+  checkRequestOptions(options);
   const { w, sloppy, timeoutMs, idempotencyKey, signal } = options;
   const send = (body: readonly JsonOperation[], turn = requests): Promise<Written> =>
     turn.ask<Written>('POST', '/v1/batch', {

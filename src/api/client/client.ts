@@ -12,6 +12,7 @@
  * aborted call throws the reason of its signal.
  */
 import type { Value } from '../../../crdts/encoding/value.ts';
+import { checkOptionNames } from '../../../crdts/handles/misplaced-options.ts';
 import { fromJson, type Json } from '../http/json.ts';
 import { sentJson } from './body.ts';
 import type { AgreementReport, InitOptions, RecoverOptions } from '../../runtime/coordination/operator.ts';
@@ -48,6 +49,17 @@ export interface ClientOptions extends SenderOptions {
    */
   readonly WebSocket?: SocketClass | undefined;
 }
+
+const OPTION_NAMES: readonly (keyof ClientOptions)[] = [
+  'token',
+  'fetch',
+  'signal',
+  'silenceMs',
+  'waitMaxMs',
+  'retryWrites',
+  'answerBytesMax',
+  'WebSocket',
+];
 
 export interface TokenOptions {
   /** A human-readable label of at most 64 characters. */
@@ -115,8 +127,10 @@ export class Client extends RemoteSpace {
   readonly #sender: Sender;
   readonly #socketClass: SocketClass | undefined;
 
-  /** Takes the URL of a node, or a list of nodes of one cluster. Makes no request. Throws `InvalidUrl`, `InvalidToken`. */
-  constructor(url: string | URL | readonly (string | URL)[], { WebSocket, ...options }: ClientOptions = {}) {
+  /** Takes the URL of a node, or a list of nodes of one cluster. Makes no request. Throws `InvalidUrl`, `InvalidToken`, `InvalidOption`. */
+  constructor(url: string | URL | readonly (string | URL)[], given: ClientOptions = {}) {
+    checkOptionNames(given, OPTION_NAMES);
+    const { WebSocket, ...options } = given;
     const sender = Sender.to([url].flat(), options, WebSocket);
     super(sender, WebSocket);
     this.#sender = sender;

@@ -2,7 +2,7 @@
  * Handles for values on a remote node. They mirror the library's handles (crdts/handles/handles.ts), but each call is a
  * request. Reads return promises. A write resolves once it is durable on the node, or on `w` members.
  */
-import { checkPageOptions, refuseOperationId } from '../../../crdts/handles/misplaced-options.ts';
+import { checkPageOptions, checkRequestOptions } from '../../../crdts/handles/misplaced-options.ts';
 import { Opaque } from '../../../crdts/handles/opaque.ts';
 import type { TakeOptions } from '../../../crdts/stocks/stock.ts';
 import { fromAnswer, type Json } from '../http/json.ts';
@@ -85,6 +85,7 @@ class Handle extends Opaque {
     options: ReadOptions | undefined,
     query: Query = {},
   ): Promise<Answer | undefined> {
+    checkRequestOptions(options ?? {});
     try {
       return await read<Answer>(this.requests, this.address, options, { type: this.type, ...query });
     } catch (error) {
@@ -134,7 +135,8 @@ export async function write<Answer extends Written>(
   query: Query = {},
   body?: object,
 ): Promise<Answer> {
-  refuseOperationId(options);
+  const takesTtl = body !== undefined && 'ttlMs' in body;
+  checkRequestOptions(options, ['cascade', 'hasHappened', ...(takesTtl ? ['ttlMs'] : [])]);
   const { w, sloppy, timeoutMs, idempotencyKey, signal } = options;
   return requests.ask<Answer>(method, `/v1/keys/${keySegment(key)}`, {
     query: { field: fields, w, sloppy, timeoutMs, ...query },

@@ -6,6 +6,7 @@
  * of the numbered interface.
  */
 import { hasCode } from '../../../crdts/errors/error.ts';
+import { checkRequestOptions } from '../../../crdts/handles/misplaced-options.ts';
 import type { FieldEdit } from '../../../crdts/rows/row-layout.ts';
 import type { Value } from '../../../crdts/encoding/value.ts';
 import { withOwnSignal } from '../../platform/system/abort.ts';
@@ -192,8 +193,10 @@ function writeRow(
   op: 'insert' | 'update',
   key: string,
   edits: readonly object[],
-  { positions, w, sloppy, timeoutMs, idempotencyKey, signal }: RowWriteOptions = {},
+  options: RowWriteOptions = {},
 ): Promise<RowWritten> {
+  checkRequestOptions(options, ['positions']);
+  const { positions, w, sloppy, timeoutMs, idempotencyKey, signal } = options;
   return requests.ask<RowWritten>('POST', pathOf(key), {
     query: { w, sloppy, timeoutMs },
     headers: idempotencyKey === undefined ? {} : { 'idempotency-key': idempotencyKey },

@@ -160,7 +160,7 @@ export class Readiness {
     if (this.#end) throw this.#end;
     return this.#syncWaiters.wait(mark, { timeoutMs, signal }, () => {
       const { links } = this.#node.status();
-      const text = `Not in sync with all connected peers after ${timeoutMs} ms (${linksText(links)}). Wait longer, or check status().`;
+      const text = `Not in sync with all connected peers after ${timeoutMs} ms (${linksText(links)}). Wait longer, or look in status().peers for a refusal, such as a missing token.`;
       return new HearsayError('Timeout', text, { timeoutMs, links: links.length });
     });
   }

@@ -21,7 +21,7 @@ import { checkedIds, forceIn, newestFirst, type PurgeOptions } from '../writing/
 import { sendInGroups } from '../../../api/text/purge-groups.ts';
 import { notInTrash } from '../../../core/schema/deleting.ts';
 import { type Definition, type Reference } from '../schema/definition.ts';
-import { idToInsert, insertEdits, invalidId, noRow, type Target, updateEdits } from '../writing/edits.ts';
+import { checkIsText, idToInsert, insertEdits, invalidId, noRow, type Target, updateEdits } from '../writing/edits.ts';
 import { unlessAborted } from '../../../platform/system/abort.ts';
 import { changesSince } from '../writing/whole-rows.ts';
 import type { Fields, Input, NumberName, Patch, Row, UniqueName } from '../schema/fields.ts';
@@ -294,8 +294,10 @@ export class RemoteCollection<F extends Fields> extends Opaque {
   };
 
   /** Like `toDelete`, as a list. It is empty for an invalid id. */
-  readonly toCascade = async (id: string, _options?: ListOptions): Promise<BatchOperation[]> =>
-    isId(id) ? [this.toDelete(id)] : [];
+  readonly toCascade = async (id: string, _options?: ListOptions): Promise<BatchOperation[]> => {
+    checkIsText(this.definition, id);
+    return isId(id) ? [this.toDelete(id)] : [];
+  };
 
   /**
    * Changes the given fields in one batch, as `Collection.update` does. Throws `NotFound` if there is no such row, also for
@@ -346,6 +348,7 @@ export class RemoteCollection<F extends Fields> extends Opaque {
 
   /** Moves a row in the manual order. Without an index, it reads the positions of all rows, and so does an insert into such a collection. */
   readonly move = async (id: string, options: Placement & WriteOptions): Promise<RowWritten> => {
+    checkIsText(this.definition, id);
     const after = afterIn(options);
     if (!this.definition.isOrdered) throw unordered(this.definition);
     return this.#inOneSession(options, async (rows, copied) => {
@@ -359,6 +362,7 @@ export class RemoteCollection<F extends Fields> extends Opaque {
 
   /** Deletes a row with its cascade, as `Collection.delete` does. It hides what the member has, and `restore` brings that back. */
   readonly delete = async (id: string, options: WriteOptions = {}): Promise<Written> => {
+    checkIsText(this.definition, id);
     if (!isId(id)) return { dots: [] };
     const operation = this.toDelete(id);
     if (operation.outline === undefined) return this.#rows.delete(operation.key, options);
@@ -378,8 +382,9 @@ export class RemoteCollection<F extends Fields> extends Opaque {
 
   /** Erases a deleted row, as `Collection.purge` does. It does nothing to any other row. Throws `InvalidOption`. */
   readonly purge = async (id: string, options: WriteOptions & PurgeOptions = {}): Promise<Written> => {
+    checkIsText(this.definition, id);
     const force = forceIn({ force: options.force });
-    return canHave(this.definition, id) ? this.#purge([id], force, options) : { dots: [] };
+    return canHave(this.definition, id) ? this.#purge([id], force, snapshotOfOptions(options)) : { dots: [] };
   };
 
   /**

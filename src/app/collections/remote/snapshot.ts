@@ -1,6 +1,6 @@
 /** Copies the arguments of a call that reads them only after a request, when the caller may have changed them. */
 import { VALUE_BYTES_MAX } from '../../../../crdts/encoding/value.ts';
-import { refuseOperationId } from '../../../../crdts/handles/misplaced-options.ts';
+import { checkRequestOptions } from '../../../../crdts/handles/misplaced-options.ts';
 import { ID } from '../../../../crdts/rows/row-layout.ts';
 import { isPlain } from '../schema/equality.ts';
 import { AsInput } from '../schema/fields.ts';
@@ -11,7 +11,7 @@ const DEPTH_MAX = 256;
 
 /** Reads each option by name, because it may be a getter, as the `signal` of a `Request` is. */
 export function snapshotOfOptions(options: WriteOptions): WriteOptions {
-  refuseOperationId(options);
+  checkRequestOptions(options, ['after', 'before', 'force']);
   const { w, sloppy, timeoutMs, idempotencyKey, signal } = options;
   return { w, sloppy, timeoutMs, idempotencyKey, signal };
 }

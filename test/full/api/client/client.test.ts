@@ -1027,8 +1027,8 @@ describe('without Node', () => {
       ),
     ).toEqual([]);
     const bytes = gzipSync(outputFiles[0]?.contents ?? '', { level: 9 }).length;
-    console.log(`hearsay/client: ${bytes} bytes gzipped (at most 22500)`);
-    expect(bytes).toBeLessThanOrEqual(22_500);
+    console.log(`hearsay/client: ${bytes} bytes gzipped (at most 23000)`);
+    expect(bytes).toBeLessThanOrEqual(23_000);
   });
 
   test('the client runs with only standard web APIs', async () => {
