@@ -47,8 +47,6 @@ const teamRules = defineRules(teamSchema, {
     },
     delete: ({ user, before, reader }) =>
       before.author === user || canManage(roleOf(user, reader)) || 'Only its author or an admin can delete a comment.',
-    // Undoing a delete brings back exactly what was there.
-    restore: ({ user, reader }) => canManage(roleOf(user, reader)),
   },
   note: ({ user, reader }) => canEdit(roleOf(user, reader)) || 'Only editors and admins can change the note.',
   name: isOperator,

@@ -255,7 +255,7 @@ test('each role writes only what it may', async () => {
   const put = (space: Space) => outcomeOf(filesOf(space).put('tasks/theirs/files/1', new Blob(['x'])));
   expect([await put(viewer), await put(editor)]).toEqual(['WriteRefused', 'ok']);
 
-  // Somebody else's comment is hidden and restored: with its task by the author and by an admin, and alone by an admin.
+  // A comment is hidden and restored: with its task by the task's author and by an admin, and alone by an admin and by its author.
   await rows(editor).insert({ id: 'b', title: 'Cake', author: 'editor' });
   await eventually(() => expect(rows(viewer).get('b')).toBeDefined());
   await comment(viewer, 'e', 'b', 'viewer');
@@ -263,6 +263,7 @@ test('each role writes only what it may', async () => {
     [editor, () => rows(editor).delete('b')],
     [owner, () => rows(owner).delete('b')],
     [owner, () => collection(owner, comments).delete('e')],
+    [viewer, () => collection(viewer, comments).delete('e')],
   ] as const) {
     await eventually(() => expect(commentsIn(space)).toEqual(['e']));
     await space.synced();
