@@ -24,13 +24,15 @@ const REQUEST_OPTIONS = ['r', 'w', 'sloppy', 'timeoutMs', 'idempotencyKey', 'sig
  * class passes, such as a `Request`, which gives its `signal`.
  */
 export function checkRequestOptions(options: object, others: readonly string[] = []): void {
+  const names = [...REQUEST_OPTIONS, ...others];
+  if (typeof options !== 'object' || options === null) return checkOptionNames(options, names);
   if (Reflect.get(options, 'operationId') !== undefined) {
     const text = 'A write over HTTP has no option operationId. Pass idempotencyKey instead.';
     throw new HearsayError('InvalidOption', text, { option: 'operationId' });
   }
   if (Object.getPrototypeOf(options) !== Object.prototype) return;
   const given = Object.entries(options).filter(([, value]) => value !== undefined);
-  checkOptionNames(Object.fromEntries(given), [...REQUEST_OPTIONS, ...others]);
+  checkOptionNames(Object.fromEntries(given), names);
 }
 
 const PAGE_OPTIONS = ['after', 'until', 'limit', 'reverse'];

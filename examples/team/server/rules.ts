@@ -47,6 +47,8 @@ const teamRules = defineRules(teamSchema, {
     },
     delete: ({ user, before, reader }) =>
       before.author === user || canManage(roleOf(user, reader)) || 'Only its author or an admin can delete a comment.',
+    // Whoever may delete a comment may also restore it, on any device.
+    restore: ({ user, reader }) => roleOf(user, reader) !== undefined || OUTSIDE,
   },
   note: ({ user, reader }) => canEdit(roleOf(user, reader)) || 'Only editors and admins can change the note.',
   name: isOperator,

@@ -128,10 +128,10 @@ export class Client extends RemoteSpace {
   readonly #socketClass: SocketClass | undefined;
 
   /** Takes the URL of a node, or a list of nodes of one cluster. Makes no request. Throws `InvalidUrl`, `InvalidToken`, `InvalidOption`. */
-  constructor(url: string | URL | readonly (string | URL)[], given: ClientOptions = {}) {
-    checkOptionNames(given, OPTION_NAMES);
-    const { WebSocket, ...options } = given;
-    const sender = Sender.to([url].flat(), options, WebSocket);
+  constructor(url: string | URL | readonly (string | URL)[], options: ClientOptions = {}) {
+    checkOptionNames(options, OPTION_NAMES);
+    const { WebSocket, ...senderOptions } = options;
+    const sender = Sender.to([url].flat(), senderOptions, WebSocket);
     super(sender, WebSocket);
     this.#sender = sender;
     this.#socketClass = WebSocket;

@@ -214,11 +214,13 @@ export class RemoteStock extends Handle {
   }
 
   /** Returns the amount with its shares by holder, or undefined if the stock does not exist. */
-  async report({ r, timeoutMs, signal }: ReadOptions = {}): Promise<StockReport | undefined> {
+  async report(options: ReadOptions = {}): Promise<StockReport | undefined> {
+    checkRequestOptions(options);
+    const { r, timeoutMs, signal } = options;
     const { key, fields } = this.address;
-    const options = { query: { field: fields, r, timeoutMs }, waitMs: timeoutMs, signal };
+    const request = { query: { field: fields, r, timeoutMs }, waitMs: timeoutMs, signal };
     try {
-      return await this.requests.ask<StockReport>('GET', `/v1/stocks/${keySegment(key)}`, options);
+      return await this.requests.ask<StockReport>('GET', `/v1/stocks/${keySegment(key)}`, request);
     } catch (error) {
       if (error instanceof ClientError && error.code === 'NotFound') return undefined;
       throw error;
@@ -438,6 +440,7 @@ export class RemotePlace extends Opaque {
 
   /** Returns the values here, one per type, or an empty array. */
   async things(options?: ReadOptions): Promise<Thing[]> {
+    checkRequestOptions(options ?? {});
     try {
       const answer = await read<{ values: readonly JsonThing[] }>(this.#requests, this.#address, options);
       return answer.values.map(thingOf);
@@ -455,6 +458,7 @@ export class RemotePlace extends Opaque {
   /** Returns the documents stored here, such as those of Yjs or Automerge. */
   async documents(options?: ReadOptions): Promise<StoredDocument[]> {
     const { key, fields } = this.#address;
+    checkRequestOptions(options ?? {});
     const { r, timeoutMs, signal } = options ?? {};
     const path = `/v1/documents/${keySegment(key)}`;
     const query = { field: fields, r, timeoutMs };

@@ -34,6 +34,9 @@ test.each([{ ttl: 50 }, { W: 3 }, { idempotencykey: 'k' }])(
     const calls = [
       () => new Client(String(store.address), options),
       () => client.register('r').get(options),
+      () => client.register('r').get('quorum'),
+      () => client.key('r').things(options),
+      () => client.stock('s').report(options),
       () => client.register('r').set(1, options),
       () => client.counter('c').add(1, options),
       () => client.counter('c').add(1, { ttlMs: 50 }),

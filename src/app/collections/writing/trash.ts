@@ -95,7 +95,7 @@ export function purgeRows(host: SpaceAccess, parts: Parts, ids: readonly string[
         try {
           write([{ ...first!, dependsOn: [...(first!.dependsOn ?? []), ...purge] }, ...rest]).catch(() => {});
         } catch (error) {
-          // A repeated call could not find the other children, because their parent is gone.
+          // One child must not keep the others stored.
           failures.push(error);
         }
       }
