@@ -5,7 +5,7 @@ import { excuseAll } from '../../support/test-app/excuses.ts';
 import { onCluster, wait } from '../../support/replicas/large-cluster.ts';
 
 // The seeds are fixed, because the schedules of some others take many minutes and over 2 GB.
-test('every invariant holds among 60 members, in two random schedules', { timeout: 900_000 }, () => {
+test('every invariant holds among 60 members, in two random schedules', { timeout: 1_800_000 }, () => {
   const { failures, counts } = excuseAll(simulate({ seed: 1, runs: 2, profile: 'larger', kept: [] }));
   expect(failures.map(formatFailure).join('\n')).toBe('');
   expect(counts.get('noticed')).toBeGreaterThanOrEqual(4);

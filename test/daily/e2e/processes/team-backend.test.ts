@@ -271,7 +271,8 @@ test('each role writes only what it may', async () => {
     expect(await verdictOf(space, remove())).toBe('ok');
     for (const each of [owner, editor, viewer]) await eventually(() => expect(commentsIn(each)).toEqual([]));
     expect(await verdictOf(space, history.undo()!)).toBe('ok');
-    await eventually(() => expect(commentsIn(viewer)).toEqual(['e']));
+    // The next delete hides only what its device has seen.
+    for (const each of [owner, editor, viewer]) await eventually(() => expect(commentsIn(each)).toEqual(['e']));
     history.close();
   }
 
