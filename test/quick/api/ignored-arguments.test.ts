@@ -25,7 +25,7 @@ test.each([{ before: 'm' }, 'm', 3])('each listing of a store and of a client re
 
 const TASKS = defineCollection('tasks', { title: '' }, { isOrdered: true });
 
-test.each([{ ttl: 50 }, { W: 3 }, { idempotencykey: 'k' }])(
+test.each([{ ttl: 50 }, { W: 3 }, { idempotencykey: 'k' }] as object[])(
   'a client refuses %j, and writes nothing',
   async (options) => {
     const store = await openStore({ storage: 'memory', listen: { port: 0 } });
@@ -34,12 +34,12 @@ test.each([{ ttl: 50 }, { W: 3 }, { idempotencykey: 'k' }])(
     const calls = [
       () => new Client(String(store.address), options),
       () => client.register('r').get(options),
-      () => client.register('r').get('quorum'),
+      () => client.register('r').get('quorum' as never),
       () => client.key('r').things(options),
       () => client.stock('s').report(options),
       () => client.register('r').set(1, options),
       () => client.counter('c').add(1, options),
-      () => client.counter('c').add(1, { ttlMs: 50 }),
+      () => client.counter('c').add(1, { ttlMs: 50 } as never),
       () => client.key('r').delete(options),
       () => client.batch([{ key: 'c', type: 'counter', op: 'add', amount: 1 }], options),
       () => client.rows.insert('tasks/a', [], options),
@@ -56,14 +56,17 @@ test.each([{ ttl: 50 }, { W: 3 }, { idempotencykey: 'k' }])(
 test("a client's reads and writes can share their options, and a request can be one", async () => {
   const store = await openStore({ storage: 'memory', listen: { port: 0 } });
   const counter = new Client(String(store.address)).counter('c');
-  const shared = { r: 'quorum', w: 'quorum', unused: undefined };
+  const shared = { r: 'quorum', w: 'quorum', unused: undefined } as const;
   for (const options of [shared, new Request('http://localhost')]) await counter.add(1, options);
   expect(await counter.get(shared)).toBe(2);
 });
 
-test.each([5, undefined, { id: '5' }])('a collection does not take %j for the id of a row that is gone', async (id) => {
-  const store = await openStore({ storage: 'memory', listen: { port: 0 } });
-  for (const tasks of [collection(store, TASKS), collection(new Client(String(store.address)), TASKS)])
-    for (const call of [() => tasks.delete(id), () => tasks.purge(id), () => tasks.move(id, { after: null })])
-      await expect(async () => call()).rejects.toMatchObject({ code: 'InvalidRow' });
-});
+test.each([5, undefined, { id: '5' }] as unknown as string[])(
+  'a collection does not take %j for the id of a row that is gone',
+  async (id) => {
+    const store = await openStore({ storage: 'memory', listen: { port: 0 } });
+    for (const tasks of [collection(store, TASKS), collection(new Client(String(store.address)), TASKS)])
+      for (const call of [() => tasks.delete(id), () => tasks.purge(id), () => tasks.move(id, { after: null })])
+        await expect(async () => call()).rejects.toMatchObject({ code: 'InvalidRow' });
+  },
+);

@@ -8,7 +8,7 @@ import { certify } from '../../../support/network/authority.ts';
 import { startProxy } from '../../../support/network/proxy.ts';
 import { pause, run, type StartedNode, startNode } from '../../../support/processes/cli-process.ts';
 import { appWith, type Device, startDevice } from '../../../support/processes/upgrade-app.ts';
-import { buildIn, buildRelease, hasRelease, PREVIOUS } from '../../../support/releases/released.ts';
+import { type Build, buildIn, buildRelease, hasRelease, PREVIOUS } from '../../../support/releases/released.ts';
 import { findingsInDir } from '../../../support/storage/findings.ts';
 import { afterEachTidy, later, temporaryDir } from '../../../support/stores.ts';
 
@@ -21,7 +21,8 @@ const ADMIN = createToken(CLUSTER_KEY, { mode: 'admin', prefixes: [''], expiresM
 const ROUNDS_MIN = 5;
 
 test.skipIf(!hasRelease(PREVIOUS))('[UPGRADE] no saved row is lost, and the rules hold throughout', async () => {
-  const [older, newer] = [buildRelease(PREVIOUS), buildIn()].map((build) => ({ ...build, app: appWith(build) }));
+  const installed = (build: Build) => ({ ...build, app: appWith(build) });
+  const [older, newer] = [installed(buildRelease(PREVIOUS)), installed(buildIn())];
   const home = temporaryDir();
   const authority = certify(join(home, 'authority'), 2);
   const { cert, key } = certify(join(home, 'member'), 2, authority);
@@ -97,11 +98,11 @@ test.skipIf(!hasRelease(PREVIOUS))('[UPGRADE] no saved row is lost, and the rule
     const deletion = user === 'bob' ? 'saved' : expect.stringMatching(/^(saved|WriteRefused)$/);
     expect(outcomes).toEqual({ ...saved, delete: deletion });
   }
-  expect(new Set(devices[0].rounds.map(({ outcomes }) => outcomes.delete)).size).toBe(2);
+  expect(new Set(devices[0]!.rounds.map(({ outcomes }) => outcomes['delete'])).size).toBe(2);
   const expected = rounds
     .flatMap(({ user, kept, deleted, outcomes }) => [
       { id: kept, author: user, text: 'second', votes: 1 },
-      ...(outcomes.delete === 'saved' ? [] : [{ id: deleted, author: user, text: 'first', votes: 0 }]),
+      ...(outcomes['delete'] === 'saved' ? [] : [{ id: deleted, author: user, text: 'first', votes: 0 }]),
     ])
     .toSorted((a, b) => (a.id < b.id ? -1 : 1));
   for (const url of urls)
@@ -110,7 +111,7 @@ test.skipIf(!hasRelease(PREVIOUS))('[UPGRADE] no saved row is lost, and the rule
       const lines = (await hearsay('export', '--collection', 'notes', '--url', url)).trim().split('\n');
       expect(lines.map((line) => JSON.parse(line))).toEqual(expected);
     });
-  for (const url of urls.slice(1)) await hearsay('diff', '--deep', urls[0], url);
+  for (const url of urls.slice(1)) await hearsay('diff', '--deep', urls[0]!, url);
   for (const member of members) await stop(member);
   for (const { dir } of members) expect(await findingsInDir(dir)).toEqual([]);
 });
