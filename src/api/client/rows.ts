@@ -166,6 +166,7 @@ export class RemoteRows {
 
   /** Creates a row, whose id is the end of `key`. Throws `RowExists`. */
   async insert(key: string, edits: readonly FieldEdit[], options?: RowWriteOptions): Promise<Written> {
+    checkRequestOptions(options ?? {}, ['positions']);
     // The caller may change its arguments while the call waits for its turn.
     const positions = options?.positions?.map((each) => ({ ...each }));
     return writeRow(this.#requests, 'insert', key, jsonOfEdits(edits), { ...withOwnSignal(options), positions });
@@ -173,6 +174,7 @@ export class RemoteRows {
 
   /** Applies the edits in one batch, unless the row does not exist. */
   async update(key: string, edits: readonly FieldEdit[], options?: RowWriteOptions): Promise<RowWritten> {
+    checkRequestOptions(options ?? {}, ['positions']);
     return writeRow(this.#requests, 'update', key, jsonOfEdits(edits), options);
   }
 
@@ -193,10 +195,8 @@ function writeRow(
   op: 'insert' | 'update',
   key: string,
   edits: readonly object[],
-  options: RowWriteOptions = {},
+  { positions, w, sloppy, timeoutMs, idempotencyKey, signal }: RowWriteOptions = {},
 ): Promise<RowWritten> {
-  checkRequestOptions(options, ['positions']);
-  const { positions, w, sloppy, timeoutMs, idempotencyKey, signal } = options;
   return requests.ask<RowWritten>('POST', pathOf(key), {
     query: { w, sloppy, timeoutMs },
     headers: idempotencyKey === undefined ? {} : { 'idempotency-key': idempotencyKey },
