@@ -199,11 +199,16 @@ export class ValidationResults {
     const batch = this.#validated;
     this.#validated = undefined;
     if (batch === undefined) return true;
-    const before = this.#ledger.difference(dataOf(reader), ({ isStored }) => isStored);
     // A batch that has marks and other writes is validated in phases (src/core/replica/trash/batch-marks.ts).
     const isPhased =
       batch.writes.some(({ isMark }) => isMark) &&
       !batch.writes.every((write) => write.isMark || isEditedFlag(write) || isRestoredFlag(write));
+    const data = dataOf(reader);
+    // The phase of the marks calls no rule if they hide only a stock.
+    const isAfterMarks =
+      isPhased &&
+      this.#ledger.difference(data, (write) => write.isStored || (write.batch === batch && write.isMark)) === undefined;
+    const before = isAfterMarks ? undefined : this.#ledger.difference(data, ({ isStored }) => isStored);
     const after = isPhased
       ? undefined
       : this.#ledger.difference(dataOf(reader.after), (write) => write.isStored || write.batch === batch);

@@ -95,3 +95,9 @@ test('a saved row is listed although its device was offline when an earlier dele
   const story = { seed: 1_410_800_002, runs: 1, replay: [7, 21, 32, 33, 34] };
   expect((await testBoard({ relations: 'all', hasRules: false }, story)).excused).toEqual({});
 });
+
+test('a row can be inserted over the stock that a recount has given a deleted row', async () => {
+  const story = { seed: 1_656_856_002, runs: 1, replay: [27, 40] };
+  const report = await testBoard({ stocks: 'deleted', tabs: 2, hasRedo: true }, story);
+  expect(report).toMatchObject({ counts: { 'batches accepted': 6 } });
+});

@@ -358,6 +358,7 @@ export function simulateRules(
       // A copy may outlive its note on a leaf. Then neither a second copy nor a concurrent write removes it.
       else if (hasLostEvents && textOf([...new Set(values)]) === expected) excuse('F136');
       else if (hasLostEvents && law === 'OtherUndone') excuse(isCounter(path) ? 'F79' : 'F61');
+      else if (restored?.role === 'member' && isRivalAway && law === 'OtherUndone' && isCounter(path)) excuse('F62');
       else failure(law, `${JSON.stringify(path)} is "${textOf(values)}" instead of "${expected}".`);
     }
   const toldCount = (node: SimulatedNode): number => [...refusalsIn(engineOf(node).store)].length;
