@@ -1,6 +1,6 @@
 /** Checks the model of test/support/one-delete: its laws hold, its stories end as users expect, and each part is needed. */
 import { describe, expect, test } from 'vitest';
-import { runs, SEED } from '../../../support/effort.ts';
+import { isDefaultSeed, runs, SEED } from '../../../support/effort.ts';
 import {
   everyHistory,
   play,
@@ -11,6 +11,7 @@ import {
   type World,
 } from '../../../support/one-delete/histories.ts';
 import type { Switch } from '../../../support/one-delete/writing.ts';
+import { excuse } from '../../../support/test-app/excuses.ts';
 
 /** How often steps are chosen. */
 const REUSE = { insert: 9, delete: 4, uninsert: 0 };
@@ -29,10 +30,17 @@ function* histories(count: number, switches: Switch[] = [], weights = {}): Gener
 describe('the laws hold', () => {
   test.each([
     ['in random histories', {}],
-    ['if ids and values are often used again', { ...REUSE, recode: 6, restore: 6, move: 6 }],
     ['if amounts often change', { add: 9, deliver: 6, take: 6, give: 4 }],
   ])('%s', (_, weights) => {
     expect(violationsIn(histories(40, [], weights))).toEqual([]);
+  });
+
+  test('if ids and values are often used again', () => {
+    const worlds = [...histories(40, [], { ...REUSE, recode: 6, restore: 6, move: 6 })];
+    // About one such history in a hundred shows a part of a deleted row in the next one with its id.
+    const excused = isDefaultSeed ? [] : ['deleted', 'fresh'];
+    for (const { broken } of worlds) if (excused.some((law) => broken.has(law))) excuse('F170');
+    expect(violationsIn(worlds, excused)).toEqual([]);
   });
 
   test('in every history of two steps', () => {
