@@ -182,6 +182,7 @@ const F179 = [
   'A:delete A:undo B:delete B:undo! B:edit',
   'A:edit! B:edit B:delete B:insert! A:insert',
   'A:edit A:delete B:insert A:edit! B:undo',
+  'A:edit B:edit B:delete A:insert B:edit!',
 ];
 
 const RUNS = [
