@@ -1,4 +1,6 @@
 /**
+ * Refuses the options that a call would otherwise ignore, because they are misspelt or misplaced.
+ *
  * The client takes `w` and the like as the last argument of a write, and a store takes them in `with`. Plain JavaScript can
  * mix the two up. If a store ignored such an argument, a retry would count twice, and a write for three members would resolve on one.
  */
@@ -20,7 +22,7 @@ export function refuseWriteOptions(argument: unknown): void {
 const REQUEST_OPTIONS = ['r', 'w', 'sloppy', 'timeoutMs', 'idempotencyKey', 'signal'];
 
 /**
- * Throws `InvalidOption` for the opposite mistake, and for any other option that a call over HTTP would ignore. An instance of a
+ * Throws `InvalidOption` for `operationId`, and for any other option that a call over HTTP would ignore. An instance of a
  * class passes, such as a `Request`, which gives its `signal`.
  */
 export function checkRequestOptions(options: object, others: readonly string[] = []): void {
