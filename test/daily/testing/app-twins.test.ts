@@ -1,5 +1,6 @@
 /** Law 15 of `testApp` on random stories, in every setting. */
 import { beforeEach, expect, test, vi } from 'vitest';
+import { excuseOf } from '../../../src/testing/kit/excuses.ts';
 import { bundleMutants } from '../../support/mutants/bundled-mutants.ts';
 import { isDefaultSeed, runs, SEED } from '../../support/effort.ts';
 import { excuseAll } from '../../support/test-app/excuses.ts';
@@ -30,6 +31,14 @@ test('law 15 reports the known fault F79: an offline delete misses a value that 
     facts: { violation: 'Law15' },
     message: expect.stringContaining("tasks/e.code is '', but nothing after a restart"),
   });
+});
+
+test('law 15 excuses F138: without a window, a card is accepted although lost members had locked the board', {
+  timeout,
+}, async () => {
+  const story = { seed: 1_656_857, runs: 1, replay: [16, 22, 35, 36] };
+  const { counts } = await TWIN_SETTINGS['board in two tabs'](story);
+  expect(counts).toMatchObject({ [excuseOf('F138')]: 1 });
 });
 
 test('a stock that lost members have sold out shows no overdraft after the restore', { timeout }, async () => {

@@ -24,9 +24,13 @@ export interface Outcome {
   /** The results of `makeMistakes`. */
   readonly mistakes: readonly string[];
   readonly end: Facts;
-  /** The names in `end` of the refusals that the order of the returns may have decided. */
+  /** The users whose unsent writes may have got their validation results by the order of the returns. */
   readonly doubtful: ReadonlySet<string>;
+  /** The refusals of writes that were not confirmed before the loss: the user, by the name in `end`. */
+  readonly lateRefusals: ReadonlyMap<string, string>;
 }
+
+type Ending = Pick<Outcome, 'end' | 'doubtful' | 'lateRefusals'>;
 
 /** How long a wait for rest may take, and how often it looks. The limit covers the longest pause between two dials. */
 const SETTLE_MS = 90_000;
@@ -103,7 +107,7 @@ export class Run {
     return { before, mistakes: this.#mistakes, ...(await stage.limited('The end', () => this.#end())) };
   }
 
-  async #end(): Promise<Pick<Outcome, 'doubtful' | 'end'>> {
+  async #end(): Promise<Ending> {
     for (const leaf of this.#leaves) if (!leaf.line.isUp) await this.#return(leaf);
     for (const { line } of this.#leaves) line.speed = FAST;
     if (!this.#isAtRest) await this.#settle('returning');
@@ -318,16 +322,16 @@ export class Run {
       }
   }
 
-  async #ending(): Promise<Pick<Outcome, 'end' | 'doubtful'>> {
+  async #ending(): Promise<Ending> {
     const { first } = this.#members;
-    const [facts, doubtful] = [[...this.#records(first)], new Set<string>()];
+    const [facts, lateRefusals] = [[...this.#records(first)], new Map<string, string>()];
     for (const [space, data] of first.copies)
       facts.push(...(await first.line.process.run(() => stocksOf(data, this.#writable(space), whereOf(space)))));
     for (const leaf of this.#leaves) {
       for (const { space, item } of leaf.listed.values()) {
         const name = nameOfRefusal(leaf.user, space, item);
         facts.push([name, `listed ${facts.filter(([other]) => other === name).length + 1} times`]);
-        if (this.#doubtful.has(leaf) && !leaf.confirmed.get(space)?.has(...dotOfId(item.id))) doubtful.add(name);
+        if (!leaf.confirmed.get(space)?.has(...dotOfId(item.id))) lateRefusals.set(name, leaf.user);
       }
       for (const view of leaf.views) facts.push(...shownIn(view, this.#writable(view.space)));
       for (const { space, what, isKept } of leaf.expected) {
@@ -343,6 +347,6 @@ export class Run {
       const text = `The invariant does not hold${whereOf(space)} after the ${this.#way}${result ? `: ${result}` : '.'}`;
       throw new SimulationFailure('Invariant', text);
     }
-    return { end: new Map(facts), doubtful };
+    return { end: new Map(facts), doubtful: new Set(Array.from(this.#doubtful, ({ user }) => user)), lateRefusals };
   }
 }

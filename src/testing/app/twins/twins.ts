@@ -62,7 +62,11 @@ export class Twins {
 
   #compareEnds(restarted: Outcome, restored: Outcome): void {
     checkRepeated(restarted, restored);
-    const isDoubtful = (name: string): boolean => restarted.doubtful.has(name) || restored.doubtful.has(name);
+    // The refusal may be in one run and the doubt in the other: a restored cluster accepts what a restarted one refuses.
+    const isDoubtful = (name: string): boolean => {
+      const user = restarted.lateRefusals.get(name) ?? restored.lateRefusals.get(name);
+      return user !== undefined && (restarted.doubtful.has(user) || restored.doubtful.has(user));
+    };
     if (differing(restored.end, restarted.end).some(isDoubtful)) return this.#stage.note(null, excuseOf('F138'));
     const difference = differenceOf(restored.end, restarted.end, 'after a restart');
     if (difference !== undefined) throw violation(15, `In the end:${difference}`);
