@@ -1,5 +1,6 @@
 /** `client.files`: the files of one space, over HTTP. docs/apps/FILES.md is the manual. */
 import { Opaque } from '../../../crdts/handles/opaque.ts';
+import { checkRequestOptions } from '../../../crdts/handles/misplaced-options.ts';
 import { hasCode } from '../../../crdts/errors/error.ts';
 import { descriptionIn, FILE_BYTES_MAX, type FileDescription, fileTooLarge } from '../../core/protocol/files.ts';
 import type { Level, Page } from '../types/responses.ts';
@@ -71,8 +72,10 @@ export class RemoteFiles extends Opaque {
   async put(
     key: string,
     contents: Blob | ArrayBuffer | ArrayBufferView | AsyncIterable<Uint8Array>,
-    { name, type, w, timeoutMs, onProgress, signal }: FilePutOptions = {},
+    options: FilePutOptions = {},
   ): Promise<RemoteFile & { readonly acknowledged?: readonly string[] }> {
+    checkRequestOptions(options, ['name', 'type', 'onProgress']);
+    const { name, type, w, timeoutMs, onProgress, signal } = options;
     const isBytes = contents instanceof ArrayBuffer || ArrayBuffer.isView(contents);
     const given = isBytes ? new Blob([contents as ArrayBuffer]) : contents;
     if (typeof given !== 'object' || given === null || !('arrayBuffer' in given || Symbol.asyncIterator in given))
@@ -193,9 +196,11 @@ export class RemoteFiles extends Opaque {
   }
 
   /** Returns false if `key` held no file. */
-  async delete(key: string, { w, timeoutMs, signal }: QuorumOptions = {}): Promise<boolean> {
-    const options = { query: { w, timeoutMs }, waitMs: timeoutMs, signal };
-    return (await this.#sender.ask<{ isDeleted: boolean }>('DELETE', pathOf(key), options)).json.isDeleted;
+  async delete(key: string, options: QuorumOptions = {}): Promise<boolean> {
+    checkRequestOptions(options);
+    const { w, timeoutMs, signal } = options;
+    const request = { query: { w, timeoutMs }, waitMs: timeoutMs, signal };
+    return (await this.#sender.ask<{ isDeleted: boolean }>('DELETE', pathOf(key), request)).json.isDeleted;
   }
 }
 

@@ -2,7 +2,7 @@
  * Handles for values on a remote node. They mirror the library's handles (crdts/handles/handles.ts), but each call is a
  * request. Reads return promises. A write resolves once it is durable on the node, or on `w` members.
  */
-import { checkPageOptions, checkRequestOptions } from '../../../crdts/handles/misplaced-options.ts';
+import { checkOptionNames, checkPageOptions, checkRequestOptions } from '../../../crdts/handles/misplaced-options.ts';
 import { Opaque } from '../../../crdts/handles/opaque.ts';
 import type { TakeOptions } from '../../../crdts/stocks/stock.ts';
 import { fromAnswer, type Json } from '../http/json.ts';
@@ -197,6 +197,14 @@ export class RemoteCounter extends Handle {
   reset(options?: WriteOptions): Promise<Written> {
     return this.write('DELETE', options);
   }
+}
+
+/** The bias is part of the type, so a misspelt one would address another value. */
+function isOffWinning(options: BiasOption = {}): boolean {
+  checkOptionNames(options, ['wins']);
+  const { wins = 'on' } = options;
+  if (wins === 'on' || wins === 'off') return wins === 'off';
+  throw new ClientError('InvalidOption', "Option wins must be 'on' or 'off'.", { facts: { option: 'wins' } });
 }
 
 /** JSON cannot carry other values. The node rejects all other invalid amounts. */
@@ -422,12 +430,12 @@ export class RemotePlace extends Opaque {
     return new RemoteStock(this.#requests, this.#address, 'stock');
   }
 
-  flag({ wins }: BiasOption = {}): RemoteFlag {
-    return new RemoteFlag(this.#requests, this.#address, wins === 'off' ? 'flag-disable-wins' : 'flag');
+  flag(options?: BiasOption): RemoteFlag {
+    return new RemoteFlag(this.#requests, this.#address, isOffWinning(options) ? 'flag-disable-wins' : 'flag');
   }
 
-  set<T extends Storable<T> = Value>({ wins }: BiasOption = {}): RemoteSet<T> {
-    return new RemoteSet<T>(this.#requests, this.#address, wins === 'off' ? 'set-remove-wins' : 'set');
+  set<T extends Storable<T> = Value>(options?: BiasOption): RemoteSet<T> {
+    return new RemoteSet<T>(this.#requests, this.#address, isOffWinning(options) ? 'set-remove-wins' : 'set');
   }
 
   map(): RemoteMap {

@@ -1,5 +1,5 @@
 /** The data API of one space. `Client` has it for the default space, and `client.space(name)` for a named one. */
-import { checkPageOptions } from '../../../crdts/handles/misplaced-options.ts';
+import { checkPageOptions, checkRequestOptions } from '../../../crdts/handles/misplaced-options.ts';
 import { Opaque } from '../../../crdts/handles/opaque.ts';
 import { fromAnswer, type Json } from '../http/json.ts';
 import { bodyEncoder, sentJson } from './body.ts';
@@ -180,9 +180,11 @@ export class RemoteSpace extends Keys {
    * Moves the shares of a lost holder to the node. It needs admin rights. What the holder has taken unseen becomes an
    * overdraft. `holder` is its node id or name. Throws `MemberAlive`, `QuorumNotReached`, `InvalidOption`.
    */
-  async reclaimStock(holder: string, { prefix, dryRun, timeoutMs, signal }: ReclaimOptions = {}): Promise<Reclaimed> {
-    const options = { query: { timeoutMs }, body: { holder, prefix, dryRun }, waitMs: timeoutMs, signal };
-    return (await this.request<Reclaimed>('POST', '/v1/reclaim', options)).json;
+  async reclaimStock(holder: string, options: ReclaimOptions = {}): Promise<Reclaimed> {
+    checkRequestOptions(options, ['prefix', 'dryRun']);
+    const { prefix, dryRun, timeoutMs, signal } = options;
+    const request = { query: { timeoutMs }, body: { holder, prefix, dryRun }, waitMs: timeoutMs, signal };
+    return (await this.request<Reclaimed>('POST', '/v1/reclaim', request)).json;
   }
 
   // ---------------------------------------------------------------- listing and watching

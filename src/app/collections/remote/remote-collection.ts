@@ -293,7 +293,7 @@ export class RemoteCollection<F extends Fields> extends Opaque {
     return isPlain ? operation : { ...operation, outline: outlineFrom(this.definition) };
   };
 
-  /** Like `toDelete`, as a list. It is empty for a string that no row can have as its id. */
+  /** Like `toDelete`, as a list. It is empty if the id is empty or has a slash. */
   readonly toCascade = async (id: string, _options?: ListOptions): Promise<BatchOperation[]> => {
     checkIsText(this.definition, id);
     return isId(id) ? [this.toDelete(id)] : [];
