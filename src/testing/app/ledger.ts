@@ -355,9 +355,13 @@ export class Ledger {
   }
 
   /** Describes the first record of `data` that differs from the reference. Returns undefined if none does. */
-  difference(data: ReadonlyMap<Path, string>, counts: (write: Write) => boolean): string | undefined {
+  difference(
+    data: ReadonlyMap<Path, string>,
+    counts: (write: Write) => boolean,
+    isSkipped?: (path: Path) => boolean,
+  ): string | undefined {
     for (const path of new Set([...this.byPath.keys(), ...data.keys()])) {
-      if (!this.isTracked(path)) continue;
+      if (!this.isTracked(path) || isSkipped?.(path)) continue;
       const [actual, expected] = [data.get(path) ?? NOTHING, this.expected(path, counts)];
       if (!expected.includes(actual))
         return `${nameOf(path)} is ${actual}, but the accepted batches give ${expected[0]}`;

@@ -14,6 +14,7 @@
 import type { Engine } from '../../../crdts/engine/engine.ts';
 import { type Path, SYSTEM, typeOf } from '../../../crdts/encoding/path.ts';
 import { type Entry, ofKind } from '../../../crdts/records/record.ts';
+import { stockRecordAt } from '../../../crdts/stocks/stock-path.ts';
 import { decodeValue } from '../../../crdts/types/register.ts';
 import { descriptionIn } from '../../core/protocol/files.ts';
 import type { Change, ReadingRule } from '../../core/replica/rules/validation/rule.ts';
@@ -208,7 +209,8 @@ export class ValidationResults {
     const isAfterMarks =
       isPhased &&
       this.#ledger.difference(data, (write) => write.isStored || (write.batch === batch && write.isMark)) === undefined;
-    const before = isAfterMarks ? undefined : this.#ledger.difference(data, ({ isStored }) => isStored);
+    const isHiddenStock = (path: Path): boolean => isAfterMarks && stockRecordAt(path) !== null;
+    const before = this.#ledger.difference(data, ({ isStored }) => isStored, isHiddenStock);
     const after = isPhased
       ? undefined
       : this.#ledger.difference(dataOf(reader.after), (write) => write.isStored || write.batch === batch);

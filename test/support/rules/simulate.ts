@@ -57,6 +57,8 @@ interface Case {
   /** Batches of the leaf whose writes are refused, in order. */
   readonly bad: readonly (readonly Edit[])[];
   readonly other?: readonly Edit[];
+  /** Both `bad` and `other` reset a counter of 5. */
+  readonly hasRivalResets?: true;
   /** The law that the case is about, as the code of its failure. */
   readonly law: string;
   readonly outcome: readonly (readonly [Path, string])[];
@@ -131,7 +133,8 @@ const CASES: readonly ((key: string, random: Random) => Case)[] = [
   (key) => {
     const [path, cause] = [counter(key), register(key)];
     const [first, bad] = [[addToCounter(path, 5)], [[resetCounter(path), set(cause, BAD)]]];
-    return { first, bad, other: [resetCounter(path)], law: 'OtherUndone', outcome: [[path, '0']] };
+    const other = [resetCounter(path)];
+    return { first, bad, other, hasRivalResets: true, law: 'OtherUndone', outcome: [[path, '0']] };
   },
 ];
 
@@ -348,7 +351,7 @@ export function simulateRules(
   ruled.checkConverged();
   const { clock } = engineOf(members[0] as SimulatedNode);
   const hasLostEvents = leaves.some((leaf) => !clock.contains(engineOf(leaf).clock));
-  for (const { law, outcome } of isUniform ? cases : [])
+  for (const { law, outcome, hasRivalResets } of isUniform ? cases : [])
     for (const [path, expected] of outcome) {
       const values = ruled.read(writer, path).split(',');
       const textOf = (some: readonly string[]): string => some.join().slice(0, 40);
@@ -358,7 +361,7 @@ export function simulateRules(
       // A copy may outlive its note on a leaf. Then neither a second copy nor a concurrent write removes it.
       else if (hasLostEvents && textOf([...new Set(values)]) === expected) excuse('F136');
       else if (hasLostEvents && law === 'OtherUndone') excuse(isCounter(path) ? 'F79' : 'F61');
-      else if (restored?.role === 'member' && isRivalAway && law === 'OtherUndone' && isCounter(path)) excuse('F62');
+      else if (restored?.role === 'member' && isRivalAway && hasRivalResets && textOf(values) === '5') excuse('F62');
       else failure(law, `${JSON.stringify(path)} is "${textOf(values)}" instead of "${expected}".`);
     }
   const toldCount = (node: SimulatedNode): number => [...refusalsIn(engineOf(node).store)].length;

@@ -38,9 +38,12 @@ describe('the laws hold', () => {
   test('if ids and values are often used again', () => {
     const worlds = [...histories(40, [], { ...REUSE, recode: 6, restore: 6, move: 6 })];
     // About one such history in a hundred shows a part of a deleted row in the next one with its id.
-    const excused = isDefaultSeed ? [] : ['deleted', 'fresh'];
-    for (const { broken } of worlds) if (excused.some((law) => broken.has(law))) excuse('F170');
-    expect(violationsIn(worlds, excused)).toEqual([]);
+    for (const world of worlds) {
+      // That needs an insert before the first broken law, where the story ends.
+      const excused = !isDefaultSeed && world.story.includes(' insert ') ? ['deleted', 'fresh'] : [];
+      if (excused.some((law) => world.broken.has(law))) excuse('F170');
+      expect(violationsIn([world], excused)).toEqual([]);
+    }
   });
 
   test('in every history of two steps', () => {
