@@ -53,13 +53,13 @@ function hiddenAt(path: Path, mark: Mark, state: KeyState): readonly Write[] {
   });
 }
 
-/** Returns the writes of the selected values. A compensating value stands for those with its bytes. */
+/** Returns the writes of the selected values. A compensating value stands for those with its bytes whose own value is gone. */
 function writesAt(path: Path, isSelected: (entry: Entry) => boolean, { read, known, writeOf }: KeyState): Write[] {
-  const originalsOf = ({ body }: Entry): Write[] =>
-    (known.get(path) ?? []).filter(({ entry }) => entry.kind === 'live' && String(entry.body) === String(body));
-  return ofKind(read(path), 'live')
-    .filter(isSelected)
-    .flatMap((entry) => writeOf(entry) ?? originalsOf(entry));
+  const live = ofKind(read(path), 'live');
+  const present = new Set(live.map(writeOf));
+  const gone = (known.get(path) ?? []).filter((write) => write.entry.kind === 'live' && !present.has(write));
+  const originalsOf = ({ body }: Entry): Write[] => gone.filter(({ entry }) => String(entry.body) === String(body));
+  return live.filter(isSelected).flatMap((entry) => writeOf(entry) ?? originalsOf(entry));
 }
 
 /**

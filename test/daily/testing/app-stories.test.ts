@@ -101,3 +101,8 @@ test('a row can be inserted over the stock that a recount has given a deleted ro
   const report = await testBoard({ stocks: 'deleted', tabs: 2, hasRedo: true }, story);
   expect(report).toMatchObject({ counts: { 'batches accepted': 6 } });
 });
+
+test("a delete that hides a compensating flag spares another user's flag with the same bytes", async () => {
+  const story = { seed: 1_309_931_003, runs: 1, replay: [17, 20, 25, 31, 33] };
+  expect((await testBoard({}, story)).excused).toEqual({});
+});
