@@ -179,6 +179,7 @@ const PARTS = 61;
 const F179 = [
   'A:edit B:edit! B:delete B:undo! B:edit',
   'A:edit B:delete A:undo B:undo! B:edit',
+  'A:edit B:delete B:undo! B:edit A:undo!',
   'A:delete A:undo B:delete B:undo! B:edit',
   'A:edit! B:edit B:delete B:insert! A:insert',
   'A:edit A:delete B:insert A:edit! B:undo',
