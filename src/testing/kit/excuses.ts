@@ -7,7 +7,7 @@
  */
 
 /** The faults that checks may excuse. A test requires an entry in the manual for each (docs/reference/KNOWN-FAULTS.md). */
-export type FaultId = 'F2' | 'F106' | 'F127' | 'F131' | 'F133' | 'F134' | 'F135' | 'F137' | 'F138';
+export type FaultId = 'F2' | 'F79' | 'F106' | 'F127' | 'F131' | 'F133' | 'F134' | 'F135' | 'F137' | 'F138';
 
 const PREFIX = 'excused: ';
 

@@ -3,7 +3,7 @@ import { beforeEach, expect, test, vi } from 'vitest';
 import { excuseOf } from '../../../src/testing/kit/excuses.ts';
 import { bundleMutants } from '../../support/mutants/bundled-mutants.ts';
 import { isDefaultSeed, runs, SEED } from '../../support/effort.ts';
-import { excuseAll } from '../../support/test-app/excuses.ts';
+import { excuse, excuseAll } from '../../support/test-app/excuses.ts';
 import type * as twins from '../../support/test-app/twin-settings.ts';
 
 const timeout = 1_200_000;
@@ -13,14 +13,28 @@ const { TWIN_SETTINGS } = (await bundleMutants<typeof twins, never>('test/suppor
 // The previous version warns about each card whose state it does not know.
 beforeEach(() => void vi.spyOn(console, 'warn').mockImplementation(() => {}));
 
+/** Returns the counts of one story. They are empty if it is a new one, and fails by a known fault. */
+async function countsOf(
+  play: (typeof TWIN_SETTINGS)['trash'],
+  seed: number,
+): Promise<Readonly<Record<string, number>>> {
+  try {
+    return excuseAll(await play({ seed, runs: 1 })).counts;
+  } catch (error) {
+    const { knownFault } = (error as { facts?: { knownFault?: string } }).facts ?? {};
+    if (knownFault === undefined || isDefaultSeed) throw error;
+    excuse(knownFault);
+    return {};
+  }
+}
+
 test.each(Object.entries(TWIN_SETTINGS))('a restore ends like a restart: %s', { timeout }, async (_, play) => {
-  // Some seeds meet F79, which law 15 does not excuse. The next test has such a story.
-  let { counts } = excuseAll(await play({ seed: SEED + 1, runs: runs(1) }));
-  // A story may have written nothing after its backup.
-  for (let seed = SEED + 1 + runs(1); !counts['records that the backup lacks'] && seed < SEED + runs(1) + 10; seed++)
-    ({ counts } = excuseAll(await play({ seed, runs: 1 })));
-  expect(counts['records that the backup lacks']).toBeGreaterThan(0);
-  if (isDefaultSeed) expect(counts['restores compared']).toBeGreaterThan(0);
+  const reached: string[] = [];
+  // A story may have written nothing after its backup. Then up to nine more are played.
+  const isDone = (run: number) => run >= runs(1) + (reached.includes('records that the backup lacks') ? 0 : 9);
+  for (let run = 0; !isDone(run); run++) reached.push(...Object.keys(await countsOf(play, SEED + 1 + run)));
+  expect(reached).toContain('records that the backup lacks');
+  if (isDefaultSeed) expect(reached).toContain('restores compared');
 });
 
 test('law 15 reports the known fault F79: an offline delete misses a value that a lost member has rewritten', {
@@ -28,9 +42,16 @@ test('law 15 reports the known fault F79: an offline delete misses a value that 
 }, async () => {
   const story = { seed: 5, runs: 1, replay: [8, 12, 25, 30, 33] };
   await expect(TWIN_SETTINGS['relations without undo'](story)).rejects.toMatchObject({
-    facts: { violation: 'Law15' },
+    facts: { violation: 'Law15', knownFault: 'F79' },
     message: expect.stringContaining("tasks/e.code is '', but nothing after a restart"),
   });
+});
+
+test('law 15 names F79 if a note outlives its folder, because lost members had refused its move', {
+  timeout,
+}, async () => {
+  const story = { seed: 1_309_932, runs: 1, replay: [2, 4, 6, 8, 9, 13, 14, 17, 23, 24, 26] };
+  await expect(TWIN_SETTINGS.trash(story)).rejects.toMatchObject({ facts: { violation: 'Law15', knownFault: 'F79' } });
 });
 
 test('law 15 excuses F138: without a window, a card is accepted although lost members had locked the board', {

@@ -21,6 +21,8 @@ import { isUnder, type Phase, type Return, spacesOf, type TwinStep } from './sto
 export interface Outcome {
   /** What the members and devices held during the outage. */
   readonly before: Facts;
+  /** The keys with a refusal that is newer than the backup, and that another user's unsent writes may have missed. */
+  readonly rewritten: readonly string[];
   /** The results of `makeMistakes`. */
   readonly mistakes: readonly string[];
   readonly end: Facts;
@@ -87,6 +89,7 @@ export class Run {
     await take('early');
     await this.#members.backUp();
     const saved = this.#records(this.#members.first);
+    const savedRefusals = new Set(this.#leaves.flatMap(({ listed }) => [...listed.keys()]));
     await take('late');
     await stage.limited('The loss', () => this.#lose());
     const before = this.#records(this.#members.first);
@@ -95,6 +98,9 @@ export class Run {
     await stage.process.sleep(OUTAGE_MS);
     for (const { name, space, data } of this.#leaves.flatMap(({ views }) => views))
       for (const fact of recordsOf(data, [''], `${whereOf(space)} on ${name}`)) before.set(...fact);
+    const rewritten = this.#leaves
+      .filter((leaf) => this.#leaves.some((other) => other !== leaf && !other.isSent))
+      .flatMap(({ listed }) => [...listed].flatMap(([id, { item }]) => (savedRefusals.has(id) ? [] : item.key)));
     await take('mistake');
     // No step has this seed, so the new members get new ids.
     stage.step.seed = 2 ** 33;
@@ -104,7 +110,7 @@ export class Run {
     await stage.limited(`The ${this.#way}`, () => this.#members.comeBack(this.#way));
     await take('return');
     stage.step.label = 'end';
-    return { before, mistakes: this.#mistakes, ...(await stage.limited('The end', () => this.#end())) };
+    return { before, rewritten, mistakes: this.#mistakes, ...(await stage.limited('The end', () => this.#end())) };
   }
 
   async #end(): Promise<Ending> {

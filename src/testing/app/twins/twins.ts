@@ -11,6 +11,7 @@
  *
  * Known limit of law 15: a device may return before the others have brought back what its unsent writes are validated on. If those writes
  * then get other validation results, that is excused as F138, and the ends are not compared. Each run must still converge.
+ * A failure names F79 if the ends differ in a row for which lost members had refused a write.
  */
 import { excuseOf } from '../../kit/excuses.ts';
 import { SimulationFailure } from '../../kit/failure.ts';
@@ -67,9 +68,11 @@ export class Twins {
       const user = restarted.lateRefusals.get(name) ?? restored.lateRefusals.get(name);
       return user !== undefined && (restarted.doubtful.has(user) || restored.doubtful.has(user));
     };
-    if (differing(restored.end, restarted.end).some(isDoubtful)) return this.#stage.note(null, excuseOf('F138'));
+    const names = differing(restored.end, restarted.end);
+    if (names.some(isDoubtful)) return this.#stage.note(null, excuseOf('F138'));
     const difference = differenceOf(restored.end, restarted.end, 'after a restart');
-    if (difference !== undefined) throw violation(15, `In the end:${difference}`);
+    const isRewritten = restored.rewritten.some((key) => names.some((name) => name.startsWith(`${key}.`)));
+    if (difference !== undefined) throw violation(15, `In the end:${difference}`, isRewritten ? 'F79' : undefined);
     this.#stage.note(null, 'restores compared');
   }
 
