@@ -21,8 +21,13 @@ import { isUnder, type Phase, type Return, spacesOf, type TwinStep } from './sto
 export interface Outcome {
   /** What the members and devices held during the outage. */
   readonly before: Facts;
-  /** The keys with a refusal that is newer than the backup, and that another user's unsent writes may have missed. */
-  readonly rewritten: readonly string[];
+  /** Whether the members had any record at their loss that the backup lacks. */
+  readonly isBackupStale: boolean;
+  /**
+   * The members' records at their loss, of the rows with a refusal that is newer than the backup. Only those count that
+   * another user's unsent writes may have missed.
+   */
+  readonly rewritten: Facts;
   /** The results of `makeMistakes`. */
   readonly mistakes: readonly string[];
   readonly end: Facts;
@@ -93,14 +98,13 @@ export class Run {
     await take('late');
     await stage.limited('The loss', () => this.#lose());
     const before = this.#records(this.#members.first);
-    for (const _ of differing(saved, before)) stage.note(null, 'records that the backup lacks');
+    const lacked = differing(saved, before);
+    for (const _ of lacked) stage.note(null, 'records that the backup lacks');
     await take('outage');
     await stage.process.sleep(OUTAGE_MS);
     for (const { name, space, data } of this.#leaves.flatMap(({ views }) => views))
       for (const fact of recordsOf(data, [''], `${whereOf(space)} on ${name}`)) before.set(...fact);
-    const rewritten = this.#leaves
-      .filter((leaf) => this.#leaves.some((other) => other !== leaf && !other.isSent))
-      .flatMap(({ listed }) => [...listed].flatMap(([id, { item }]) => (savedRefusals.has(id) ? [] : item.key)));
+    const rewritten = this.#rewrittenAmong(before, savedRefusals);
     await take('mistake');
     // No step has this seed, so the new members get new ids.
     stage.step.seed = 2 ** 33;
@@ -110,7 +114,17 @@ export class Run {
     await stage.limited(`The ${this.#way}`, () => this.#members.comeBack(this.#way));
     await take('return');
     stage.step.label = 'end';
-    return { before, rewritten, mistakes: this.#mistakes, ...(await stage.limited('The end', () => this.#end())) };
+    const ending = await stage.limited('The end', () => this.#end());
+    return { before, isBackupStale: lacked.length > 0, rewritten, mistakes: this.#mistakes, ...ending };
+  }
+
+  #rewrittenAmong(records: Facts, savedRefusals: ReadonlySet<string>): Facts {
+    const refusals = this.#leaves
+      .filter((leaf) => this.#leaves.some((other) => other !== leaf && !other.isSent))
+      .flatMap(({ listed }) => [...listed].flatMap(([id, refusal]) => (savedRefusals.has(id) ? [] : refusal)));
+    const isRefused = (name: string): boolean =>
+      refusals.some(({ space, item }) => name.startsWith(`${item.key}.`) && name.endsWith(whereOf(space)));
+    return new Map([...records].filter(([name]) => isRefused(name)));
   }
 
   async #end(): Promise<Ending> {

@@ -11,7 +11,7 @@
  *
  * Known limit of law 15: a device may return before the others have brought back what its unsent writes are validated on. If those writes
  * then get other validation results, that is excused as F138, and the ends are not compared. Each run must still converge.
- * A failure names F79 if the ends differ in a row for which lost members had refused a write.
+ * A failure names F79 if lost members had refused a write to a row, and an offline write has changed that row only after the restart.
  */
 import { excuseOf } from '../../kit/excuses.ts';
 import { SimulationFailure } from '../../kit/failure.ts';
@@ -63,15 +63,19 @@ export class Twins {
 
   #compareEnds(restarted: Outcome, restored: Outcome): void {
     checkRepeated(restarted, restored);
-    // The refusal may be in one run and the doubt in the other: a restored cluster accepts what a restarted one refuses.
-    const isDoubtful = (name: string): boolean => {
-      const user = restarted.lateRefusals.get(name) ?? restored.lateRefusals.get(name);
-      return user !== undefined && (restarted.doubtful.has(user) || restored.doubtful.has(user));
-    };
+    const isIn = ({ lateRefusals }: Outcome, { doubtful }: Outcome, name: string): boolean =>
+      lateRefusals.has(name) && doubtful.has(lateRefusals.get(name) as string);
+    // In the last case, the restored cluster has accepted a write, perhaps because it lacked what forbids it.
+    const isDoubtful = (name: string): boolean =>
+      isIn(restarted, restarted, name) ||
+      isIn(restored, restored, name) ||
+      (restored.isBackupStale && isIn(restarted, restored, name));
     const names = differing(restored.end, restarted.end);
     if (names.some(isDoubtful)) return this.#stage.note(null, excuseOf('F138'));
     const difference = differenceOf(restored.end, restarted.end, 'after a restart');
-    const isRewritten = restored.rewritten.some((key) => names.some((name) => name.startsWith(`${key}.`)));
+    const isRewritten = names.some(
+      (name) => restored.rewritten.has(name) && restored.rewritten.get(name) === restored.end.get(name),
+    );
     if (difference !== undefined) throw violation(15, `In the end:${difference}`, isRewritten ? 'F79' : undefined);
     this.#stage.note(null, 'restores compared');
   }
