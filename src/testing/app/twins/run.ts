@@ -24,8 +24,8 @@ export interface Outcome {
   /** Whether the members had any record at their loss that the backup lacks. */
   readonly isBackupStale: boolean;
   /**
-   * The members' records at their loss, of the rows with a refusal that is newer than the backup. Only those count that
-   * another user's unsent writes may have missed.
+   * The members' records at their loss, of the rows with a refusal that is newer than the backup. A refusal counts only
+   * if another user has unsent writes, to any row.
    */
   readonly rewritten: Facts;
   /** The results of `makeMistakes`. */

@@ -11,7 +11,7 @@
  *
  * Known limit of law 15: a device may return before the others have brought back what its unsent writes are validated on. If those writes
  * then get other validation results, that is excused as F138, and the ends are not compared. Each run must still converge.
- * A failure names F79 if lost members had refused a write to a row, and an offline write has changed that row only after the restart.
+ * A failure names F79 if lost members had refused a write to a row, and only the restored run keeps one of its values from the loss.
  */
 import { excuseOf } from '../../kit/excuses.ts';
 import { SimulationFailure } from '../../kit/failure.ts';
@@ -63,13 +63,13 @@ export class Twins {
 
   #compareEnds(restarted: Outcome, restored: Outcome): void {
     checkRepeated(restarted, restored);
-    const isIn = ({ lateRefusals }: Outcome, { doubtful }: Outcome, name: string): boolean =>
+    const isRefusedInDoubt = ({ lateRefusals }: Outcome, { doubtful }: Outcome, name: string): boolean =>
       lateRefusals.has(name) && doubtful.has(lateRefusals.get(name) as string);
     // In the last case, the restored cluster has accepted a write, perhaps because it lacked what forbids it.
     const isDoubtful = (name: string): boolean =>
-      isIn(restarted, restarted, name) ||
-      isIn(restored, restored, name) ||
-      (restored.isBackupStale && isIn(restarted, restored, name));
+      isRefusedInDoubt(restarted, restarted, name) ||
+      isRefusedInDoubt(restored, restored, name) ||
+      (restored.isBackupStale && isRefusedInDoubt(restarted, restored, name));
     const names = differing(restored.end, restarted.end);
     if (names.some(isDoubtful)) return this.#stage.note(null, excuseOf('F138'));
     const difference = differenceOf(restored.end, restarted.end, 'after a restart');
