@@ -115,11 +115,15 @@ export class Undeleted implements ReadableRecords {
 export const recordsOf = ({ path }: Inserted, host: ReadableRecords, undeleted: Undeleted): ReadableRecords =>
   isShown(host, path) ? host : undeleted;
 
-/** Leaves out what is not the insert's: its `earlier` dots, and the compensating values of those (trace.ts). */
+/**
+ * Leaves out what is not the insert's: its `earlier` dots, and the compensating values of those (trace.ts). That includes
+ * tombstones. A mark that listed one of a refused removal would also hide the value that a member has put back.
+ */
 export function withoutEarlier({ earlier }: Inserted, records: ReadableRecords): ReadableRecords {
-  const isEarlier = (entry: Entry): boolean =>
-    entry.kind === 'live' &&
-    earlier.some((each) => isDotOf(each, entry) || (!isProvisional(entry) && withStoredTime(each).time === entry.time));
+  const values = ofKind(earlier, 'live');
+  const isCopy = (entry: Entry): boolean =>
+    entry.kind === 'live' && !isProvisional(entry) && values.some((each) => withStoredTime(each).time === entry.time);
+  const isEarlier = (entry: Entry): boolean => earlier.some((each) => isDotOf(each, entry)) || isCopy(entry);
   const later = (entries: readonly Entry[]): Entry[] => entries.filter((entry) => !isEarlier(entry));
   return {
     entries: (path) => later(records.entries(path)),
@@ -181,7 +185,7 @@ export function rowChangesIn(
   for (const map of created) {
     if (!isShown(host, map) && !isShown(undeleted, map)) continue;
     const earlier = [...host.scan(map, endOfPrefix(map))].flatMap(([path, entries]) =>
-      isMarkPath(path) ? [] : ofKind(storedOf(touched.get(path) ?? entries), 'live'),
+      isMarkPath(path) ? [] : storedOf(touched.get(path) ?? entries),
     );
     const replaced = [...stacks.tracesOf(nameAt(map, 0))].flatMap((trace) =>
       trace.changes.flatMap(({ seen }) => ofKind(seen, 'live')),

@@ -262,6 +262,19 @@ describe('under row rules', () => {
     );
   });
 
+  test('an undone insert does not hide the tag that a refused edit had removed from the earlier row', async () => {
+    const { server, app, offline, history, reasons } = await setUp('mod');
+    app.tasks.update('t', { title: 'A title that is too long', tags: [] }).catch(() => {});
+    await until(() => reasons().length > 0 && app.tasks.get('t')?.title === 'Tea');
+    await offline(() => [
+      app.tasks.delete('t'),
+      app.tasks.insert({ id: 't', author: 'mod', project: 'p' }),
+      history.undo(),
+      history.undo(),
+    ]);
+    await eventually(() => expect([server.tasks.get('t')?.tags, app.tasks.get('t')?.tags]).toEqual([['new'], ['new']]));
+  });
+
   test('an offline undo is refused and listed if its unique value was taken meanwhile', async () => {
     const { server, app, offline, history, reasons } = await setUp('ann');
     await remove(app);
