@@ -11,7 +11,7 @@
  * The later slices of a large delete or restore follow at once, and are refused with the batch.
  */
 import type { Dot } from '../../../../crdts/causality/dot.ts';
-import { Cover, storedOf } from '../../../../crdts/deletes/cover.ts';
+import { storedOf } from '../../../../crdts/deletes/cover.ts';
 import type { ReadableRecords } from '../../../../crdts/deletes/covered-records.ts';
 import type { Deletion } from '../../../../crdts/deletes/mark.ts';
 import { isMarkPath } from '../../../../crdts/deletes/mark-path.ts';
@@ -85,8 +85,8 @@ export function writeWithRows(
       const deleter = deleterOf(row.path)!;
       const others = (path: Path, entries: readonly Entry[]): Entry[] => {
         const deletions = coverIn(host, keyPrefixOf(path))?.deletions.filter(({ id }) => redoable.has(id));
-        const spared = new Cover(keyPrefixOf(path), deletions ?? []);
-        return storedOf(unhide(entries)).filter((entry) => !spared.covers(entry));
+        // Their tombstones are left out too, for the reason that `withoutEarlier` gives.
+        return storedOf(unhide(entries)).filter(({ actor, n }) => !deletions?.some(({ seen }) => seen.has(actor, n)));
       };
       const before = coverIn(host, keyOf(row))?.deletions.map(({ id }) => id);
       addSliced(deleter.editsOfDelete(idOf(row.path), seeing(deleter.records, others)));

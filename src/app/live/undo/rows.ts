@@ -9,6 +9,7 @@
  *
  * A batch may also have edited a row before it deleted it. So its other changes are read through `Undeleted`.
  */
+import { Clock } from '../../../../crdts/causality/clock.ts';
 import { isProvisional } from '../../../../crdts/causality/provisional.ts';
 import { Cover, storedOf } from '../../../../crdts/deletes/cover.ts';
 import type { ReadableRecords } from '../../../../crdts/deletes/covered-records.ts';
@@ -25,7 +26,7 @@ import { registerValue } from '../../../../crdts/types/register.ts';
 import { coverIn } from '../../../core/schema/deleting.ts';
 import { rowAt } from '../row-keys.ts';
 import type { Source } from '../source.ts';
-import { isCounter, isDotOf, isSameDot, type TracedEntry, withStoredTime, type Trace } from './trace.ts';
+import { isCounter, isSameDot, type TracedEntry, withStoredTime, type Trace } from './trace.ts';
 
 type Records = ReadonlyMap<Path, readonly Entry[]>;
 
@@ -120,10 +121,14 @@ export const recordsOf = ({ path }: Inserted, host: ReadableRecords, undeleted: 
  * tombstones. A mark that listed one of a refused removal would also hide the value that a member has put back.
  */
 export function withoutEarlier({ earlier }: Inserted, records: ReadableRecords): ReadableRecords {
-  const values = ofKind(earlier, 'live');
-  const isCopy = (entry: Entry): boolean =>
-    entry.kind === 'live' && !isProvisional(entry) && values.some((each) => withStoredTime(each).time === entry.time);
-  const isEarlier = (entry: Entry): boolean => earlier.some((each) => isDotOf(each, entry)) || isCopy(entry);
+  const dots = new Clock();
+  for (const { actor, n } of earlier) dots.add(actor, n);
+  const writes = [...new Set(earlier.flatMap(({ pending }) => (pending === undefined ? [] : [pending])))];
+  const times = new Set(ofKind(earlier, 'live').map((each) => withStoredTime(each).time));
+  const isEarlier = (entry: Entry): boolean =>
+    dots.has(entry.actor, entry.n) ||
+    writes.some((write) => write.hasMade(entry)) ||
+    (entry.kind === 'live' && !isProvisional(entry) && times.has(entry.time));
   const later = (entries: readonly Entry[]): Entry[] => entries.filter((entry) => !isEarlier(entry));
   return {
     entries: (path) => later(records.entries(path)),

@@ -175,7 +175,7 @@ async function differencesIn(all: readonly Action[][], isPrompt: boolean, inTabs
 /** Each unit of effort plays one of this many parts of the stories with four or five actions. CI has no time for all. */
 const PARTS = 61;
 
-/** The first case of the fault F179: an edit follows the undo of a delete, which is then refused. */
+/** The first case of the fault F179: an edit follows the undo of a delete, which is then refused. Some matches pass. */
 const EDIT_AFTER_REFUSED_UNDO = /B:delete (A:\w+!? )?B:undo! (B:edit! )?B:edit(?!!)/;
 
 /** The stories that are known to show its second case. */

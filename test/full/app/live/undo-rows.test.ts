@@ -275,6 +275,25 @@ describe('under row rules', () => {
     await eventually(() => expect([server.tasks.get('t')?.tags, app.tasks.get('t')?.tags]).toEqual([['new'], ['new']]));
   });
 
+  test('a redone delete does not hide the tag that a refused edit had removed from the later row', async () => {
+    const { server, app, offline, history, reasons } = await setUp('mod');
+    await app.tasks.delete('t');
+    await app.tasks.insert({ id: 't', title: 'Jam', author: 'mod', tags: ['own'], project: 'p' });
+    await app.store.synced();
+    app.tasks.update('t', { title: 'A title that is too long', tags: [] }).catch(() => {});
+    await until(() => reasons().length > 0 && app.tasks.get('t')?.title === 'Jam');
+    const titles: unknown[] = [];
+    await offline(() => {
+      for (const revert of [history.undo, history.undo, history.redo, history.redo]) {
+        void revert();
+        titles.push(app.tasks.get('t')?.title);
+      }
+    });
+    expect(titles).toEqual([undefined, 'Tea', undefined, 'Jam']);
+    await app.store.synced();
+    expect([server.tasks.get('t')?.tags, app.tasks.get('t')?.tags]).toEqual([['own'], ['own']]);
+  });
+
   test('an offline undo is refused and listed if its unique value was taken meanwhile', async () => {
     const { server, app, offline, history, reasons } = await setUp('ann');
     await remove(app);
