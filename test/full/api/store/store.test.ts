@@ -1,7 +1,7 @@
 /** One store: options, the results and durability of writes, batches, limits, watches, failures and closing. */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { inspect } from 'node:util';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { keyPrefix, typed } from '../../../../crdts/encoding/path.ts';
 import { Commit } from '../../../../src/runtime/node/group-commit.ts';
@@ -138,10 +138,11 @@ describe('options', () => {
   });
 });
 
-/** Holds up this turn of the event loop. */
-function spin(ms: number): void {
-  const endMs = performance.now() + ms;
-  while (performance.now() < endMs);
+/** Stops the monotonic clock until the test ends, and returns the function that moves it on. */
+function stopClock(): (ms: number) => void {
+  const now = vi.spyOn(performance, 'now').mockReturnValue(performance.now());
+  onTestFinished(() => now.mockRestore());
+  return (ms) => void now.mockReturnValue(performance.now() + ms);
 }
 
 describe('the options of a call', () => {
@@ -237,12 +238,11 @@ describe('a write', () => {
   test('shares a commit with all writes that arrive while a slow commit is in flight', async () => {
     const storage = new FaultStorage();
     const store = await openStore({ storage });
-    // The first write of all takes longer than any other.
-    await store.register('first').set(0);
+    const pass = stopClock();
     storage.hold();
     const slow = store.register('slow').set(0);
     await nextTurn();
-    spin(500);
+    pass(500);
     storage.release();
     await slow;
     const before = storage.commitCount;
@@ -261,11 +261,12 @@ describe('a write', () => {
   test('is committed before the end of a long turn if the disk is idle', async () => {
     const storage = new FaultStorage();
     const store = await openStore({ storage });
-    // So that it is known how long a commit takes: hardly any time.
+    const pass = stopClock();
+    // So that it is known how long a commit takes: no time.
     await store.register('first').set(0);
     const before = storage.commitCount;
     const writes = [store.register('a').set(1)];
-    spin(50);
+    pass(50);
     writes.push(store.register('b').set(2));
     expect(storage.commitCount - before).toBe(1);
     await Promise.all(writes);
