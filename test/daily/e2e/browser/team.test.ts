@@ -28,6 +28,9 @@ const has = (locator: Locator, text: string | RegExp): Promise<void> => locator.
 const hasStatus = (page: Page, text: RegExp): Promise<void> => has(page.getByRole('status'), text);
 const hasTasks = (page: Page, titles: readonly string[]): Promise<void> =>
   eventually(async () => expect(await page.locator('.task .title span').allTextContents()).toEqual(titles));
+/** An effect fills the box after it has appeared. */
+const hasNoteDraft = (card: Locator, text: string): Promise<void> =>
+  eventually(async () => expect(await card.getByLabel('Your version of the note').textContent()).toBe(text));
 
 /** Deletes the open task for good, and returns to the tasks. */
 async function purge(page: Page, title: string): Promise<void> {
@@ -303,7 +306,7 @@ test.skipIf(command === undefined)('two users work in a team, until one is demot
   expect(await notSaved.textContent()).not.toContain('no such row');
   await hasStatus(bob, /^Needs attention$/);
   await has(bob.getByLabel('Team note'), /^Agenda/);
-  expect(await notSaved.getByLabel('Your version of the note').textContent()).toBe('Cups first');
+  await hasNoteDraft(notSaved, 'Cups first');
   await go(bob, 'Tasks');
   await hasTasks(bob, ['Order <b>tea</b>']);
   expect(await bob.getByLabel('Done: Order').isChecked()).toBe(true);
@@ -331,7 +334,7 @@ test.skipIf(command === undefined)('two users work in a team, until one is demot
   await bob.getByText('You are not in this team.').waitFor();
   await has(notSaved, /no longer in the team.*Buy milk/);
   await bob.goto(origin);
-  expect(await notSaved.getByLabel('Your version of the note').textContent()).toBe('My last words');
+  await hasNoteDraft(notSaved, 'My last words');
   expect(await download(bob, 'Download milk.txt')).toBe('Oat');
   await notSaved.getByText('Download green.txt').waitFor();
   await has(bob.getByRole('navigation', { name: 'My teams' }), 'Create a team');
