@@ -15,7 +15,8 @@ export const CONNECTION: readonly Feature[] = [
     async check({ openWith, witness, holder, p }) {
       await witness.with({ w: 'all' }).register(p).set(1);
       const { here } = await openWith({ write: [''] });
-      await eventually(() => expect(liveCatchUp(here).get()).toEqual({ state: 'caught up', asOfMs: null }));
+      const catchUp = liveCatchUp(here);
+      await eventually(() => expect(catchUp.get()).toEqual({ state: 'caught up', asOfMs: null }));
       expect([here.register(p).get(), holder.register(p).get()]).toEqual([1, 1]);
     },
   },
