@@ -84,7 +84,8 @@ test('a change feed does not wait for a rest until a majority has the writes of 
   expect(reader!.status().counts['quorum: not reached in time']).toBeUndefined();
 });
 
-test('spaces, stocks and agreement work over quiet links', { timeout: 600_000 }, async () => {
+// Enabling spaces keeps each member busy for many seconds (F194), and here all share one thread.
+test('spaces, stocks and agreement work over quiet links', { timeout: 1_500_000 }, async () => {
   const stores = await cluster();
   const [first, last] = [stores[0]!, stores.at(-1)!];
   await first.spaces.enable(PATIENT);
