@@ -39,7 +39,7 @@ jobs:
   full:
     name: .ci/run
     runs-on: ubuntu-latest
-    timeout-minutes: 120
+    timeout-minutes: 300
     # .ci/install-tools needs root and Debian's package names. The LAN tests create network namespaces.
     container:
       image: node:26-bookworm

@@ -1,30 +1,21 @@
-/** What quiet links cost and how fast they react, in simulated time. docs/internals/GOSSIP.md states these properties. */
+/**
+ * What quiet links cost and how fast they react, in simulated time. docs/internals/GOSSIP.md states these properties.
+ * test/daily/testing/large.test.ts has the clusters that take minutes.
+ */
 import { describe, expect, test } from 'vitest';
 import { contactOf } from '../../../src/api/diagnosis/contact.ts';
 import type { Status } from '../../../src/api/client/index.ts';
-import { formatFailure, simulate } from '../../../src/testing/core/simulate.ts';
 import type { Step } from '../../../src/testing/core/schedule.ts';
-import { excuseAll } from '../../support/test-app/excuses.ts';
-import { onCluster, set, type Stage, wait } from '../../support/replicas/large-cluster.ts';
-
-const REST_MS = 25_000;
-/** The seeds are fixed, because the schedules of some others take many minutes. */
-const RANDOM_RUNS = 2;
-
-const linksOf = ({ cluster }: Stage, node: number) => cluster.processes.statusOf(cluster.nodes[node]!).links;
-const indexOf = ({ cluster }: Stage, id: string | null) => cluster.nodes.findIndex((node) => node.id === id);
-const quietPeerOf = (stage: Stage, node: number) =>
-  indexOf(stage, linksOf(stage, node).find(({ isQuiet }) => isQuiet)!.node);
-const range = (count: number) => Array.from({ length: count }, (_, i) => i);
-
-test(`every invariant holds among 25 members, in ${RANDOM_RUNS} random schedules`, {
-  timeout: 400_000 * RANDOM_RUNS,
-}, () => {
-  const { failures, counts } = excuseAll(simulate({ seed: 1, runs: RANDOM_RUNS, profile: 'large', kept: [] }));
-  expect(failures.map(formatFailure).join('\n')).toBe('');
-  expect(counts.get('noticed')).toBeGreaterThanOrEqual(3 * RANDOM_RUNS);
-  expect(counts.get('link: quiet')).toBeGreaterThan(400 * RANDOM_RUNS);
-});
+import {
+  indexOf,
+  linksOf,
+  onCluster,
+  quietPeerOf,
+  range,
+  REST_MS,
+  set,
+  wait,
+} from '../../support/replicas/large-cluster.ts';
 
 describe('cost', { timeout: 300_000 }, () => {
   test('ten members have no quiet link, and eleven have some', () => {
@@ -32,17 +23,6 @@ describe('cost', { timeout: 300_000 }, () => {
       onCluster(members, ({ cluster }) => cluster.processes.countOf('link: quiet'));
     expect(quietCount(10)).toBe(0);
     expect(quietCount(11)).toBeGreaterThan(0);
-  });
-
-  test('among 40 members, idling and a write take no more messages per member than among ten', () => {
-    const measure = ({ during }: Stage) => {
-      const idle = during(wait(2 * REST_MS)).messages;
-      const writes = range(20).flatMap((i) => [set(i % 10, `k${i}`, i), wait(1_000)]);
-      return { idle, write: (during(...writes, wait(2 * REST_MS - 20_000)).messages - idle) / 20 };
-    };
-    const [small, large] = [onCluster(10, measure), onCluster(40, measure)];
-    expect(large.idle).toBeLessThan(small.idle);
-    expect(large.write).toBeLessThan(small.write);
   });
 
   test('[base-turns] when a clock needs a new base, one member creates it', () => {
@@ -184,35 +164,10 @@ describe('failures', { timeout: 300_000 }, () => {
     });
   });
 
-  test('both ends of a dead link stay current', () => {
-    onCluster(45, (stage) => {
-      const { cluster, take } = stage;
-      const to = quietPeerOf(stage, 0);
-      take({ do: 'hold', from: 0, to }, { do: 'hold', from: to, to: 0 }, wait(60_000));
-      const states = range(60).map(
-        () => (take(wait(2_000)), cluster.processes.statusOf(cluster.nodes[0]!).freshness?.state),
-      );
-      expect(new Set(states)).toEqual(new Set(['current']));
-    });
-  });
-
   test('a write reaches a member within a second although the quiet link to it is dead', () => {
     onCluster(20, (stage) => {
       const to = quietPeerOf(stage, 0);
       stage.take({ do: 'hold', from: 0, to }, set(0, 'k', 1), { do: 'spread', withinMs: 1_000 });
-    });
-  });
-
-  test('the one link between two sites becomes a bridge, and writes then cross it within two seconds', () => {
-    onCluster(40, (stage) => {
-      const far = range(20).map((i) => 20 + i);
-      stage.take(
-        { do: 'partition', nodes: far },
-        { do: 'release', from: 0, to: 20 },
-        { do: 'release', from: 20, to: 0 },
-        wait(2 * REST_MS),
-      );
-      for (const node of [5, 25]) stage.take(set(node, 'k', node), { do: 'spread', withinMs: 2_000 });
     });
   });
 });

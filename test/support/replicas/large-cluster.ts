@@ -7,6 +7,9 @@ import type { Setup } from '../../../src/testing/core/schedule.ts';
 import { runSchedule } from '../../../src/testing/core/run.ts';
 import type { Step } from '../../../src/testing/core/schedule.ts';
 
+export const REST_MS = 25_000;
+
+export const range = (count: number) => Array.from({ length: count }, (_, i) => i);
 export const wait = (ms: number): Step => ({ do: 'wait', ms });
 export const set = (node: number, at: string, value: number): Step => ({
   do: 'write',
@@ -23,6 +26,11 @@ export interface Stage {
     readonly count: (name: string) => number;
   };
 }
+
+export const linksOf = ({ cluster }: Stage, node: number) => cluster.processes.statusOf(cluster.nodes[node]!).links;
+export const indexOf = ({ cluster }: Stage, id: string | null) => cluster.nodes.findIndex((node) => node.id === id);
+export const quietPeerOf = (stage: Stage, node: number) =>
+  indexOf(stage, linksOf(stage, node).find(({ isQuiet }) => isQuiet)!.node);
 
 /** Runs `play` on a cluster that has settled. All checks of the simulator follow. */
 export function onCluster<Result>(members: number, play: (stage: Stage) => Result, more: Partial<Setup> = {}): Result {
