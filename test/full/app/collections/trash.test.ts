@@ -456,7 +456,9 @@ describe.each([
     await until(() => bob.has('projects/r'));
     await tablesOf(bob).projects.delete('r');
     await resultOf(tablesOf(bob).projects.restore('r'));
-    await until(() => ann.map('projects/r').get('~trashed') === false && tablesOf(ann).projects.get('r') !== undefined);
+    // Undo reads the store, which may have only part of the restore. The collection then still shows the row from before the delete.
+    const row = ann.map('projects/r');
+    await until(() => row.get('~trashed') === false && row.get('id') === 'r');
     expect(history.undo()?.skipped).toEqual([]);
     await until(() => tablesOf(member).projects.trashed.get().length > 0);
     expect(tablesOf(member).projects.trashed.get()).toMatchObject([{ row: { name: 'r' } }]);
